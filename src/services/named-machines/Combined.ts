@@ -1,5 +1,6 @@
 /**
- * Combines the key-value store with further state machines. They share one log and one snapshot.
+ * Combines the key-value store with further state machines, the *named machines*. All of them share
+ * one log and one snapshot. A named machine's command may contain a command for the store.
  *
  * The leader *opens* a machine by a log entry (`NamedRequests.ts`) once every member has the
  * machine (`services/node/own-entries/MachineOpenings.ts`). A server whose program lacks the
@@ -248,7 +249,10 @@ const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefin
     ? NamedRequests.find(parts, command)?.machine.storeCommandOf?.(NamedRequests.requestIn(command))
     : command
 
-/** Extends the store's `Levels`, so that the named machines also learn when the level rises. */
+/**
+ * Wraps the store's feature level hooks, so that the named machines also learn when the store's
+ * level rises.
+ */
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   ...levels,
   neededFor: (command) => {
@@ -285,8 +289,9 @@ const reserving = (reserve: NodeHooks["reserveRoom"], parts: Parts): NodeHooks =
   }
 
 /**
- * Combines the disk use of all machines. Only store commands say how much room they need, including
- * those that a named machine's command contains.
+ * Combines the disk use of all machines. `demandOf` asks only the store how much disk space a
+ * command needs. For a named machine's command, it asks about the store command inside it, if there
+ * is one.
  */
 const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): DiskUse => ({
   users: all.flatMap(({ nodeHooks }) => nodeHooks?.disk?.users ?? []),

@@ -9,7 +9,7 @@
  * ```
  *
  * The sizes at the end let a reader skip the pages of a database without reading them. Earlier
- * versions neither write nor read the sizes.
+ * releases of Titan neither write nor read the sizes.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -31,13 +31,16 @@ const Head = Schema.Struct({
   index: Schema.Int,
   /** The machine's running version. `command` and `state` below describe this version. */
   version: Version,
-  /** The schema of its latest commands. */
+  /** The schema with which the machine's latest commands were written. */
   command: Schema.optionalKey(SchemaLayout),
-  /** The schema with which its state was written. */
+  /** The schema with which the machine's state was written. */
   state: Schema.optionalKey(SchemaLayout)
 })
 
-/** A snapshot's description of an open machine. It is the same on all servers. */
+/**
+ * A snapshot's description of an *open* machine, one that a log entry has added to the cluster. The
+ * description is the same on all servers.
+ */
 export type Head = typeof Head.Type
 
 const heads = jsonBytes(Schema.Array(Head))

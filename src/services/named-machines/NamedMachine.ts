@@ -102,13 +102,13 @@ export class NamedMachine implements Hosted {
   /** The version for which an opening in the log has declared this program's schema, if any. */
   #declaredVersion: number | undefined
   /**
-   * The last log index at which a command is assumed to be readable, if the log declares no schema
-   * for it. The server stops if such a command doesn't decode.
+   * Applies to commands for which the log declares no schema. Up to this log index, such a command
+   * is expected to decode, and the server stops if it doesn't.
    *
    * Usually this is `Infinity`, because leaders append only commands that decode. But a leader
-   * can't check commands if the program wraps `apply`. The value is then the last index in the log
-   * when the server started, so that a malformed command that a client sends later can't stop the
-   * server.
+   * can't check commands if the program wraps the machine's `apply`, because the wrapper may change
+   * them. The value is then the last index in the log when the server started, so that a malformed
+   * command that a client sends later can't stop the server.
    */
   #assumedIndex: LogIndex
   #snapshotBytes = 0
@@ -175,10 +175,11 @@ export class NamedMachine implements Hosted {
   }
 
   /**
-   * Returns the layout of commands that this program would declare in the log. Normally that is
-   * this program's layout `own`, limited to the parts that the log has already `declared`. But if
-   * the machine has no `versionSchemas`, the leader can't tell which fields a command uses, so it
-   * declares all of `own`.
+   * Returns the description of the command schema (its *layout*) that this program would declare in
+   * the log. Normally that is this program's layout `own`, limited to the parts that the log has
+   * already `declared`. But if the machine doesn't share its schemas with its clients
+   * (`versionSchemas`), the leader can't tell which fields a command uses, so it declares all of
+   * `own`.
    */
   #declarable(own: SchemaLayout, declared: SchemaLayout | undefined): SchemaLayout {
     return this.machine.nodeHooks?.versionSchemas === undefined ? own : declarable(own, declared)
@@ -250,8 +251,9 @@ export class NamedMachine implements Hosted {
   /**
    * Throws a `StorageError` if a collection of the state has another order in this program than
    * when the log was written, as when a `SortedMap` replaces a `HashMap`. Handlers could then give
-   * other results in a replay. Snapshots record the state's schema; before the first one, this
-   * compares with the schema in the machine's opening.
+   * other results in a replay. This method compares this program's state schema with the one in the
+   * opening. It covers the time before the first snapshot; snapshots record the state's schema
+   * themselves.
    */
   requireSameOrder(before: Opened | undefined, { state, version = 1 }: NamedRequests.Opening): void {
     const own = isFirstOpening(before, version) ? this.#reader?.formatOf(version)?.state : undefined
@@ -333,9 +335,9 @@ export class NamedMachine implements Hosted {
    */
   refusalOf(command: Uint8Array): Uint8Array | undefined {
     if (this.#format === undefined || this.#format.isReadable(command)) return undefined
-    // If the command has to wait for an opening, refuse it only if it fails its schema's checks.
-    // This refusal can't wait: once the command follows the opening in the log, servers trust that
-    // the leader has checked it.
+    // If the command has to wait for an opening, refuse it only if it has the right shape but fails
+    // one of its schema's checks, such as a maximum length. The leader must do that now, because
+    // servers trust that it has checked each command that follows the opening in the log.
     const failsChecks = (): boolean => this.#running?.lenient?.reread(command) !== undefined
     return this.isReadyFor(this.levelFor(command)) || failsChecks() ? Reply.unreadable : undefined
   }

@@ -1,7 +1,8 @@
 /**
- * Combines two things for the machines beside the store: the work that the leader does for a
- * command before appending it, such as running a SQL write (`EarlyWork.ts`), and the hashes by
- * which servers compare their states.
+ * Merges two kinds of hooks of the *named machines*, the state machines that share a log with the
+ * key-value store. One kind is the work that the leader does for a command before appending it,
+ * such as running a SQL write (`EarlyWork.ts`). The other computes the hashes by which servers
+ * compare their states.
  */
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"

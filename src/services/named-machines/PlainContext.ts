@@ -1,4 +1,7 @@
-/** The third argument of a plain machine's `apply`, which collects its timers and events. */
+/**
+ * Builds the context that a `PlainMachine` gets as the third argument of `apply`. The context
+ * collects the timers that `apply` sets and the events that it emits.
+ */
 import type { Applied, TimerChanges } from "../machine/encoding/TypedForms.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
 
@@ -27,7 +30,10 @@ export interface CommandContext<C = unknown, E = unknown> {
  */
 const depthMax = 200
 
-/** Copies a value that may contain parts of the state, because `apply` may still change these. */
+/**
+ * Copies a value that may contain parts of the state, because `apply` may change those parts later
+ * in the same command.
+ */
 const copied = (value: unknown, depth = 0): unknown => {
   if (typeof value !== "object" || value === null) return value
   if (depth === depthMax) throw new TypeError(`an event or a timer's command has at most ${depthMax} levels`)

@@ -42,7 +42,7 @@ import * as PlainContext from "./PlainContext.ts"
  * keeps no prototypes.
  *
  * `state` is a proxy, which `structuredClone` and `Object.freeze` refuse. Titan copies results, so
- * `apply` and `query` may return parts of it.
+ * `apply` and `query` may return parts of `state`.
  *
  * **Example** (Orders with numbers)
  *
@@ -191,8 +191,9 @@ const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mo
   })
 
 /**
- * The property under which a result of `upgrade` remembers how it was made. The symbol is in the
- * global registry, because a program may load two copies of this module.
+ * The property in which a machine that `upgrade` has returned keeps its previous version and its
+ * conversions. The symbol is in the global registry, because a program may load two copies of this
+ * module.
  */
 const origin = Symbol.for("titan/PlainUpgrade")
 
@@ -219,8 +220,10 @@ const inJson = (
 })
 
 /**
- * Turns a plain machine into a `StateMachine.make` machine. Each command reads `mode.isLegacy`,
- * which is true below the feature level `strictDrafts`, and sets `mode.hasApplied`.
+ * Turns a plain machine into a `StateMachine.make` machine. `mode` is shared with the caller. The
+ * caller keeps `mode.isLegacy` true below the feature level `strictDrafts`, so that `apply` gets
+ * the state proxy of earlier releases, with its bugs (`JsonDraft.ts`). The machine sets
+ * `mode.hasApplied` at its first command.
  */
 export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, hasApplied: false }): JsonMachine => {
   const from: Origin | undefined = Reflect.get(given, origin)
@@ -324,7 +327,10 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
     }
   })
 
-/** Returns access to the machine `name` of the servers. Refuses values that JSON would change. */
+/**
+ * Returns a client for the machine `name` that the servers run. The client refuses commands and
+ * questions that would not survive a round trip through JSON.
+ */
 export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string, machine?: M) => {
   // The protocol carries untyped JSON. The cast assumes that the servers run `M`, so that results,
   // answers and events have its types.

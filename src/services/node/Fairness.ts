@@ -90,8 +90,9 @@ export class Holdings {
 }
 
 /**
- * A part of the node that forwards `observe` to the `Pacing` of writes. The node's list of parts is
- * fixed at the start, but the `Pacing` is created only when a request first needs it.
+ * Passes the node's state on to `Pacing`, the rule that gives each origin a fair share of the
+ * writes. This wrapper is needed because the node's list of observing parts is fixed at startup,
+ * but the `Pacing` is created only when a request first needs it.
  */
 export class PacedWrites {
   pacing: Pacing | undefined

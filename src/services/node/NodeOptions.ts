@@ -48,11 +48,12 @@ export interface Options {
    */
   readonly subscriptionsMax?: number
   /**
-   * The most bytes of events that may wait for one consumer. Beyond that, the leader refuses the
-   * machine's commands with `DiskFull` until the consumer catches up. Default 64 MiB.
+   * The most bytes of events that a state machine keeps for one consumer that has not handled them
+   * yet. Beyond that, the leader refuses the machine's commands with `DiskFull` until the consumer
+   * catches up. Default 64 MiB.
    */
   readonly backlogBytesMax?: number
-  /** Turns off the refusals for lack of memory, so that a large state can end the process. */
+  /** Accepts commands even when memory is nearly full. A large state can then crash the process. */
   readonly ignoreMemory?: boolean
   /**
    * Keeps the cluster at its feature levels and versions of machines, so that you can roll back to

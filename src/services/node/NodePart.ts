@@ -19,15 +19,19 @@ import type { ApplyMonitor } from "./stalls/ApplyMonitor.ts"
 import type * as CommandTraces from "./waiting/CommandTraces.ts"
 import type { PendingRequests } from "./waiting/PendingRequests.ts"
 
-/** The node calls each hook on all parts, in the order of their list. */
+/**
+ * The hooks that a part may have. The node calls each hook on all parts, in the order of
+ * `partList`.
+ */
 export interface NodePart extends Applier.Listener {
   /**
-   * Called after each turn of the node's main loop, except for routine turns (see `isRoutine` in
+   * Called after each turn of the node's main loop, except for turns in which a leader has only
+   * handled messages and reads, and has neither appended nor committed an entry (see `isRoutine` in
    * `loops/TurnLoop.ts`).
    */
   readonly observe?: (state: NodeState, nowMs: number) => void
   readonly topics?: Topics
-  /** The node stops if one of these fails. */
+  /** Background loops that run as long as the node does. The node stops if one of them fails. */
   readonly loops?: ReadonlyArray<Effect.Effect<never, StorageError>>
   /** Returns true while the part may have a copy of the state in the heap. */
   readonly holdsCopy?: () => boolean

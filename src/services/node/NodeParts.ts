@@ -50,7 +50,7 @@ import { findOutage } from "./stalls/Outage.ts"
 import * as MissedCommands from "./upgrades/MissedCommands.ts"
 import { Upgrades } from "./upgrades/Upgrades.ts"
 
-/** An assembled node: its main loops, and the parts that others call by name. */
+/** An assembled node: its main loops, and those parts that other code uses directly. */
 export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "compactor" | "disk"> {
   /** Measures the time without a known leader. */
   readonly leaderless: LeaderlessClock
@@ -91,7 +91,10 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly clocks: MachineClocks
   /** Lets the idempotency keys of each machine expire. */
   readonly agings: ReadonlyArray<KeyAging>
-  /** Puts the leader's own entries before the commands of a batch. */
+  /**
+   * Puts the entries that the leader writes without a client, such as the time, before the commands
+   * of a batch.
+   */
   readonly ownEntries: OwnEntries
   /** Runs work for as long as this server leads. */
   readonly leadership: Leadership
@@ -106,7 +109,7 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
    * share.
    */
   readonly pacedWrites: PacedWrites
-  /** Keeps the commands that the leader runs before they are in the log, such as SQL writes. */
+  /** Tracks the commands that the leader runs before they are in the log, such as SQL writes. */
   readonly earlyCommands: EarlyCommands
   /**
    * Callbacks from outside the node. They run after each turn of the main loop, once every part's
@@ -227,7 +230,7 @@ export const make = Effect.fnUntraced(function*(
 
 /**
  * Lists the parts in the order in which the node calls their hooks. Changing the order changes the
- * outcome of runs with a fixed seed.
+ * outcome of simulations that have a fixed seed.
  */
 export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray<NodePart> => {
   const { clusterId, now, options: { settings: { clockDriftPercentMax } } } = parts

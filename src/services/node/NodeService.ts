@@ -58,7 +58,8 @@ export interface Service extends NodeRequests {
    */
   readonly changes?: unknown
   /**
-   * Lets work outside of the node, such as the archive, follow the state of the Raft core.
+   * Lets code outside of the node, such as the archiving of the log, follow the state of the Raft
+   * core.
    *
    * @internal
    */
@@ -111,7 +112,8 @@ export interface Service extends NodeRequests {
    */
   readonly roleFor?: RoleFor
   /**
-   * Checks a request against the rights of a limited token (`NodeHooks.permit`).
+   * Checks a request against the rights of a *limited token*, one with rights to only some of the
+   * data (`NodeHooks.permit`).
    *
    * @internal
    */

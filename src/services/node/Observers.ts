@@ -1,4 +1,4 @@
-/** Lets work outside of the node, such as the archive, follow its state. */
+/** Lets code outside of the node, such as the archiving of the log, follow the node's state. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as NodeState from "../../domain/NodeState.ts"
@@ -14,8 +14,8 @@ export interface Watching {
   readonly level: () => number
   readonly hasTimelines: boolean
   /**
-   * True if the node runs a user's machine, whose rules may change when a new program starts. The
-   * rules of Titan's built-in machines never do.
+   * True if the node runs a user's machine, whose `apply` may compute other results once a new
+   * program starts. The results of Titan's built-in machines never change.
    */
   readonly hasOwnMachines: boolean
   /** Returns a number that rises whenever a machine switches to a later version. */

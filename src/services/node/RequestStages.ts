@@ -30,8 +30,8 @@ import * as SessionOwners from "./requests/SessionOwners.ts"
 import * as TimelineRequests from "./requests/TimelineRequests.ts"
 
 /**
- * Commands that together have fewer bytes than this are always copied, because that is cheaper than
- * keeping their buffer.
+ * A batch with fewer bytes than this is always copied before it enters the log, because that is
+ * cheaper than keeping the caller's buffer alive.
  */
 const keptBytesMin = 4096
 
@@ -99,8 +99,9 @@ const entering = (parts: NodeParts): CommandRequests.Enter => {
 const forPrograms = (inner: InnerRequests, { machine }: Parts): NodeRequests => {
   const propose: NodeRequests["propose"] = (command) => inner.propose(command)
   const read: NodeRequests["read"] = (query, options) => inner.read(query, options)
-  // Let callers pass the envelope's head separately only if the node has no store. The store must
-  // see the whole envelope, so that it can refuse a request that lacks a machine's name.
+  // Let callers pass the envelope's head separately from the request only if the node has no
+  // key-value store. If it has one, a request without a machine's name goes to the store. The store
+  // must then see the whole envelope, so that it can refuse that request.
   if (hostedBy(machine).store === undefined) {
     Envelope.takeApart(propose, (head, command) => inner.propose(command, head))
     Envelope.takeApart(read, (head, query, options) => inner.read(query, options, head))

@@ -22,13 +22,16 @@ export const callFor = (version: Version | undefined): string | undefined => {
     : "StateMachine.upgrade(previous, next)"
 }
 
-/** Names the function whose options have `isKnown` and the conversion of commands. */
+/**
+ * Returns the name of the function to which the user passes `isKnown` and the function that
+ * converts commands to a new version.
+ */
 export const optionsFor = (version: Version | undefined): string =>
   version !== undefined && isMachine(version) ? "Machine.make" : "upgrade"
 
 /**
- * Returns the name of a conversion's option, for an error message. `Machine` calls the conversion
- * of commands `convert`, where the other APIs call it `command`.
+ * Returns the name of the option in which the user passes the conversion function `name`. `Machine`
+ * calls the conversion of commands `convert`, where the other APIs call it `command`.
  */
 export const conversionFor = (version: Version, name: string): string =>
   name === "command" && isMachine(version) ? "convert" : name

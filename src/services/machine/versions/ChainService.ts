@@ -57,8 +57,9 @@ const leftTimers = (hasEvents: boolean): string =>
   + "Give it usesTime: true again, and keep that until all timers have fired or are cancelled"
 
 /**
- * Warns after a restore that finds timers in a machine without `usesTime`. It only warns, because
- * programs of earlier releases may have such timers, and must still start.
+ * Warns after a restore that finds timers in a machine without `usesTime`. The restore doesn't
+ * fail, because a snapshot from an earlier release may have such timers, and its server must still
+ * start.
  */
 const warningOfTimers = (running: RunningVersion, hasEvents: boolean): Service["restore"] => (content) =>
   Effect.tap(running.restore(content), () => {
@@ -149,16 +150,18 @@ const admissionOf = (running: RunningVersion, hasEvents: boolean): Admission => 
 }
 
 const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]> => ({
-  // The state of a plain machine is written as it is, so a snapshot needs no converted copy.
+  // A machine that is defined as a plain object writes its state directly as JSON, so a snapshot
+  // needs no converted copy of that state.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
   isCopied: () => !isJsonText(running.current.definition.schemas.state),
   pairBytes: () => running.current.held.size.pairBytes,
   addedEntries: () => running.current.held.addedEntries,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
-    // The state is dropped to make room for restoring a snapshot. But keep the state if the log has
-    // not reached the program's oldest version yet. A snapshot from that part of the log has no
-    // state, so the restore would not bring the initial state back.
+    // The state is dropped to make room for restoring a snapshot. But keep it if this program lacks
+    // version 1 of the machine, and the log has not yet switched to a version that the program has.
+    // A snapshot from that part of the log has no state, so restoring it would not bring the
+    // initial state back.
     if (running.number !== running.current.definition.version) return
     running.current.release()
     running.keys.clear()
@@ -275,8 +278,8 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     format: {
       ...all[0].format,
       apply,
-      // Also accept a command whose idempotency key is stored. It must get its first reply, even if
-      // a release has tightened a filter since.
+      // Also accept a command whose idempotency key is stored. It repeats an earlier call, and must
+      // get that call's reply, even if the command's schema has become stricter since.
       isReadable: (command) =>
         running.current.format.isReadable(command) || (running.trust.trustsCommands && isKnownKey(running, command)),
       reread: (command) => running.current.format.reread(command)

@@ -95,8 +95,9 @@ export const recordOf = (contract: Contract): KeyRecord | undefined =>
   }
 
 /**
- * Returns true if `next` still computes the keys of the procedure `tag`. Any procedure with the
- * same mark will do, because a renamed one can keep the keys of its former name.
+ * Returns true if `next` still computes the same idempotency keys as the procedure `tag`, whose
+ * mark is `mark`. Any procedure of `next` with that mark will do, because a renamed procedure can
+ * keep the keys of its former name.
  */
 const isKept = (tag: string, mark: string, next: Contract): boolean => {
   const marks = recordOf(next)?.marks ?? {}

@@ -28,8 +28,9 @@ interface Form {
 }
 
 /**
- * Removes the prefix that marks a reply as repeated. This is for a client that has sent no key,
- * because it may run 0.5.0, which can't read that prefix.
+ * Removes the prefix that marks a reply as the stored reply of an earlier call. It is used if the
+ * client has sent no idempotency key, because such a client may run Titan 0.5.0, which can't read
+ * that prefix.
  */
 const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
   const repeated = Reply.repeatedIn(reply)
@@ -117,9 +118,9 @@ export class KeyMatching {
    * is the same, and the returned command carries that fingerprint.
    */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    // Skip an earlier form that drops a field whose value isn't the default. A first call in that
-    // version lacked the field and so got the default, which means that this command has another
-    // payload.
+    // Suppose that this command sets a field to a value other than its default, and that an earlier
+    // version lacks the field. A first call from a client of that version got the default, and so
+    // had another payload. So don't try this command's form in that version, which would match it.
     const fits = ({ contract, value }: Form): boolean =>
       contract.version >= kept.version ||
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
@@ -161,17 +162,18 @@ export class KeyMatching {
   }
 
   /**
-   * Returns the command with the key and the fingerprint under which the table knows it, or
-   * `undefined` if it needs no change. The command must be one of the running version.
+   * Rewrites a repeated command to carry the key and the fingerprint that are stored for its first
+   * call. Returns `undefined` if the command needs no change. The command must be encoded with the
+   * running version's schema.
    */
   match(contract: Contract, command: Uint8Array, isOfLaterVersion: boolean): Matched | undefined {
     const { keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
     const procedure = procedureIn(command)
     if (keyOf === undefined || this.#withoutKey.get(procedure) === contract) return undefined
     const isKeyed = KeyEntries.isKeyed(command)
-    // For a command without a key, compute one only if its client has a later version. That version
-    // may have dropped `primaryKey` by mistake, while the running one still promises to run each
-    // call once.
+    // For a command without a key, compute one only if its client has a later version of the
+    // machine. That version may have dropped `primaryKey` by mistake, while the running one still
+    // promises to run each call once.
     //
     // Don't compute one for other clients. A client from before `primaryKey` was added may send the
     // same value, such as a default, in all its calls. They would all get the same key, and only

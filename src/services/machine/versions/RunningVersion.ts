@@ -1,6 +1,7 @@
 /**
  * Tracks which version of a machine is running, and passes each log entry to it. The version
- * changes when a version entry is applied, or a snapshot is restored.
+ * changes when a snapshot is restored, or when a *switch* is applied: a log entry that names the
+ * next version.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -49,8 +50,9 @@ export class RunningVersion {
   readonly trust = new LeaderTrust()
   readonly all: Arr.NonEmptyReadonlyArray<Version>
   /**
-   * The running version. A log begins at version 1; if the program no longer has that one, this is
-   * its oldest version until the log switches.
+   * The running version. A log begins at version 1. If the program no longer has version 1, this
+   * field holds the program's oldest version until the log switches to a version that the program
+   * has.
    */
   current: Version
   number = 1

@@ -53,9 +53,9 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
 /**
- * Returns the number of further copies of the state that a conversion holds: the argument of the
- * program's function, and its result. The memory must be free beforehand, because nothing can stop
- * that function halfway.
+ * Returns how many extra copies of the state are in memory during a conversion. One is the argument
+ * of the user's conversion function, and one is its result. The memory for both must be free
+ * beforehand, because nothing can stop that function halfway.
  */
 export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 2
 
@@ -107,8 +107,8 @@ export const timers = (
   explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
 
 /**
- * The error for a switch that would lose events. It comes before the cause in the message, so that
- * its advice remains when the status truncates a long message.
+ * The error for a switch that would lose events. This text precedes the description of the cause,
+ * so that the advice is still visible when the server's status truncates a long message.
  */
 const unconvertedEvents = "the switch would drop events (give upgrade a function event that converts them, "
   + "or drop them with event: dropEvents, from Machine, StateMachine or titan-raft/promise)"

@@ -23,7 +23,10 @@ export class ApplyStop {
     this.#wake = wake
   }
 
-  /** Runs `visitor` in the apply loop once `index` is applied. Replaces a visitor that waits. */
+  /**
+   * Runs `visitor` in the apply loop once `index` is applied. Replaces an earlier visitor that has
+   * not run yet.
+   */
   readonly set = (index: LogIndex, visitor: Visitor): void => {
     this.index = index
     this.#visitor = visitor

@@ -27,8 +27,9 @@ const pauseMs = 1000
 const pausePerHashing = 200
 
 /**
- * Checksums of results are kept from the snapshot that the Raft core knows, and from at most this
- * many newer snapshots. A newer one may already be on disk, so the next start may begin with it.
+ * A checksum of results covers the entries after a snapshot, so the note needs one for each
+ * snapshot that the next start may load. That is the snapshot that the Raft core knows, or a newer
+ * one that has reached the disk meanwhile. The note covers at most this many newer ones.
  */
 const newSnapshotsMax = 3
 

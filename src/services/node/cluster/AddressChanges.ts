@@ -1,7 +1,7 @@
 /**
  * Keeps the addresses in the configuration current. While this server leads, it writes the new
- * addresses of members into the log. The transport knows them because it has reached the members
- * there.
+ * addresses of members into the log. The transport learns a new address when it reaches a member at
+ * that address.
  */
 import * as Effect from "effect/Effect"
 import type { Event } from "../../../domain/Event.ts"

@@ -2,6 +2,9 @@
  * Tracks a node's feature levels: the level that its state machine supports, those that the other
  * servers support, and the one in force. A *feature level* says which commands and formats the log
  * may contain. It rises only when all members support the higher one (`domain/LevelChange.ts`).
+ *
+ * A node with the key-value store has one level, which is Titan's own. If a user's machine runs
+ * alone, without the store, the log holds two levels: the machine's and Titan's.
  */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -112,8 +115,9 @@ export class FeatureLevels {
   #known: Levels.Levels | undefined
   #layouts: AnnouncedLayouts.Announcement | undefined
   /**
-   * The highest level that a command has asked for while all members supported it. A machine with
-   * `risesOnDemand` is raised only this far.
+   * The highest level that a command has asked for while all members supported it. If the machine
+   * has the option `risesOnDemand`, the leader raises the level only this far, unless the cluster
+   * began with this process.
    */
   #demanded = 0
 
@@ -125,7 +129,7 @@ export class FeatureLevels {
     this.#offer = offer
   }
 
-  /** The levels that this server and the members that it is connected to support. */
+  /** The highest level that each server supports, for this server and the connected members. */
   get announced(): ReadonlyMap<NodeId, number> {
     return new Map(this.#transport.supportedLevels()).set(this.#id, supportedBy(this.#machine))
   }

@@ -92,8 +92,8 @@ const nextPauseMs = ({ _tag }: Reason, last: Attempt, { nowMs, state }: Facts): 
 const isDue = (reason: Reason, last: Attempt, { nowMs, state }: Facts): boolean => {
   const elapsedMs = nowMs - last.atMs
   if (reason._tag === "Diverged" && reason.isCompared) return true
-  // This server has led without a break since its last attempt, so the leadership is not going in
-  // circles, and no pause is needed.
+  // A state machine has asked for a handover, and this server has led without a break since its
+  // last attempt. So the leadership is not going in circles, and no pause is needed.
   if (reason._tag === "Machine" && last.term === state.term) return true
   // This disk is full except for the space that is reserved for deletes. Disks of equal size reach
   // that point at about the same time, so the successor's disk is probably about to fill too. Wait
@@ -115,8 +115,8 @@ const ranked = (facts: Facts): ReadonlyArray<Applicant> =>
   facts.applicants.filter(({ id }) => isReady(facts, id)).toSorted((a, b) => b.priority - a.priority)
 
 /**
- * Returns the ready follower with the highest priority, if there is one. It becomes the successor
- * when the leader hands over for some other reason.
+ * Returns the follower with the highest priority among those that `isReady` accepts, if there is
+ * one. It is the preferred successor when the leader hands over for a reason other than priority.
  */
 export const preferred = (facts: Facts): NodeId | undefined => ranked(facts)[0]?.id
 
@@ -135,9 +135,9 @@ const choose = (reason: Reason, { count }: Attempt, facts: Facts): Choice | unde
       return Transfer.isPossible(state, undefined, nowMs) ? { to: undefined } : undefined
     case "Diverged": {
       const fit = voters.filter((id) => Transfer.isPossible(state, id, nowMs))
-      // If this server's state has been compared with the others' since it started, it knows which
-      // others have diverged, and chooses its successor as usual. Otherwise it doesn't know, so
-      // each attempt tries the next voter.
+      // This leader's state differs from the majority's. If it has taken part in a comparison of
+      // states since it started, it knows which followers have diverged too, and chooses its
+      // successor as usual. Otherwise it doesn't know, so each attempt tries the next voter.
       return reason.isCompared && fit.length > 0 ? { to: preferred(facts) } : inTurn(fit, count)
     }
     case "FullDisk": {

@@ -42,7 +42,10 @@ interface Parts extends PriorityParts {
   /** Returns false if this server, or a peer, is known to have no room in its memory. */
   readonly hasMemory: (id: NodeId) => boolean
   readonly offer: (event: Event) => void
-  /** Lets the state machine prepare, and then transfers leadership. */
+  /**
+   * Tells the state machine that a transfer is coming, waits until the machine is ready for it, and
+   * then transfers the leadership.
+   */
   readonly transfer: (to: NodeId | undefined, handOvers: HandOvers) => Effect.Effect<void>
 }
 

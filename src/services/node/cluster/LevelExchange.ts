@@ -145,8 +145,8 @@ class LevelExchange {
 }
 
 /**
- * A node's transport, which knows what the peers support. It has `exchange` if the node gets that
- * knowledge by notes, because the given transport lacks it.
+ * A node's transport, which knows what the peers support. `exchange` is present if the underlying
+ * transport can't tell that itself, so that the node asks its peers by notes.
  */
 export interface Announcing extends NodeTransport {
   readonly supportedLevels: NonNullable<NodeTransport["supportedLevels"]>

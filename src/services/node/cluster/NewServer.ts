@@ -1,8 +1,8 @@
 /**
- * Starts a server whose log is empty. Such a server has neither voted nor stored anything. So it
- * uses the list of voters in its current options, not a stored one. An operator can thus correct a
- * wrong list by a restart. If the transport may still find an existing cluster (`Transport.isNew`),
- * the server waits for the result of that search.
+ * Starts a server whose log is empty. As long as such a server has neither voted nor stored
+ * anything, it uses the list of voters in its current options, not a stored one. An operator can
+ * thus correct a wrong list by a restart. If the transport may still find an existing cluster
+ * (`Transport.isNew`), the server waits for the result of that search.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
@@ -43,8 +43,9 @@ export interface NewServer {
 
 /**
  * Builds the loop that stores a new server's configuration and then starts the server with it.
- * `stored` is the first configuration in the storage. `onAmongOthers` runs before this server takes
- * part in a cluster with others, because they may run another version of the program.
+ * `stored` is the first configuration in the storage. `onAmongOthers` runs before each start with a
+ * configuration. It lets the server prepare for other members, which may run another version of the
+ * program.
  */
 export const make = Effect.fnUntraced(function*(
   storage: Pick<Storage["Service"], "begin">,

@@ -89,7 +89,7 @@ export class Priorities {
   #sentMs = -Infinity
   #healthySinceMs: number | undefined
   #hold: Hold | undefined
-  /** Set by `stay`. Priorities are ignored in this term, until this time. */
+  /** Set by `stay`. This leader ignores priorities until `untilMs`, as long as `term` lasts. */
   #stay: { readonly term: number; readonly untilMs: number } | undefined
   #writeMs = 0
 
@@ -138,8 +138,9 @@ export class Priorities {
   }
 
   /**
-   * Call it before an operator's transfer. For `holdMs`, and as long as this server runs, its
-   * successor then ignores priorities, which could otherwise undo the transfer.
+   * Call it before an operator transfers the leadership by hand. The successor then ignores
+   * priorities for `holdMs`, so that they don't undo the transfer. The hold ends early if this
+   * server stops, because its notes keep the hold alive.
    */
   hold(): void {
     // Begin a hold only if some server has a priority, so that other clusters send no notes.

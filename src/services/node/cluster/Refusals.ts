@@ -1,7 +1,7 @@
 /**
- * Tells the leader which members refuse each other's connections. The leader itself may reach both
- * of them. Its status would then count both as healthy, although they could not vote for each other
- * if it failed.
+ * Tells the leader which members refuse each other's connections. The leader may reach two such
+ * members without trouble. Its status would then count both as healthy, although they could not
+ * vote for each other if the leader failed.
  */
 import type * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

@@ -16,8 +16,8 @@ const Round = Schema.Struct({
   index: Schema.Int,
   /**
    * In a thorough round, servers also hash their states with sorted collections. Ordinary hashes
-   * differ even if only the order does, so a mismatch is repeated as a thorough round before a
-   * server counts as diverged.
+   * differ even if the states differ only in the order of their items. So after a mismatch, the
+   * leader begins a thorough round before any server counts as diverged.
    */
   isThorough: Schema.Boolean,
   /**
@@ -32,8 +32,8 @@ export type Round = typeof Round.Type
 export const Note = Schema.Union([
   /**
    * A follower asks for a round, because it has started or its state has changed since the last
-   * one. `isWaiting` means that it reports itself as not ready until it has been compared, so the
-   * leader hurries.
+   * one. `isWaiting` means that the follower reports itself as not ready until it has been
+   * compared, so the leader skips the usual pause between rounds.
    */
   Schema.TaggedStruct("Wanted", { isFirst: Schema.Boolean, isWaiting: Schema.optionalKey(Schema.Boolean) }),
   Schema.TaggedStruct("Begun", { round: Round }),
@@ -47,8 +47,9 @@ export const order = (a: Round, b: Round | undefined): number =>
   b === undefined ? 1 : a.term - b.term || a.serial - b.serial
 
 /**
- * A restarted server is not ready until its round ends. Once it and the leader have reported, the
- * leader waits only about this long for the others, so that a dead member doesn't delay the start.
+ * A restarted server reports itself as not ready until a round has compared its state. Once that
+ * server and the leader have sent their hashes, the leader waits only about this long for the
+ * others, so that a dead member doesn't delay the start.
  */
 const hurriedPatienceMs = 100
 

@@ -14,8 +14,9 @@ import * as Timer from "../../time/Timer.ts"
 const restPerMs = 200
 
 /**
- * Replaces the usual pauses in the minutes after a restart, when a handler that was changed by
- * mistake is most likely to cause a difference (`Trial.ts`). Hashing then takes 2 % of one core.
+ * Shorter pauses for a *trial*: the minutes after a server has restarted, perhaps with a new
+ * program (`Trial.ts`). A command handler that was changed by mistake is most likely to cause a
+ * difference in that time. Hashing then takes 2 % of one core.
  */
 const duringTrial = { restPerMs: 50, intervalMs: 250 } as const
 
@@ -80,8 +81,8 @@ export class ComparisonSchedule {
   }
 
   /**
-   * Schedules the pause after a round. Its length follows from the server that took longest to
-   * hash.
+   * Schedules the pause after a round. The pause is proportional to the longest time that any
+   * server took to hash its state.
    */
   onEnded(costsMs: ReadonlyArray<number>, hasTrial: boolean): void {
     const begins = hasTrial && !this.#hasTrial

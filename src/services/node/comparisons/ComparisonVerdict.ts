@@ -22,8 +22,9 @@ const MachineHash = Schema.Struct({
    */
   content: Schema.String,
   /**
-   * A hash that can be compared although one server's schema has additions (`PresentValues`). It is
-   * computed only after a round has found that the servers' schemas differ.
+   * A hash that leaves out absent fields (`PresentValues`), so that two servers can be compared
+   * although one's schema has additional fields. It is computed only after a round has found that
+   * the servers' schemas differ.
    */
   present: Schema.optionalKey(
     Schema.Struct({ outline: Schema.Record(Schema.String, Schema.String), values: Schema.String })
@@ -57,13 +58,13 @@ export const Report = Schema.Struct({
    */
   mayReplace: Schema.Boolean,
   /**
-   * The versions of Effect and Node. Is missing if the report comes from a server of 0.5.0, or has
-   * passed through such a leader.
+   * The server's versions of Effect and Node. This field is missing if the server, or the leader
+   * that has forwarded its report, runs Titan 0.5.0.
    */
   runtime: Schema.optionalKey(Schema.String),
   /**
-   * Tells how long the server has run its program. It is missing if the report comes from a server
-   * of 0.6.0, or was forwarded by a leader of 0.6.0.
+   * Tells how long the server has run its program. This field is missing if the server, or the
+   * leader that has forwarded its report, runs Titan 0.6.0.
    */
   seniority: Schema.optionalKey(Seniority)
 })

@@ -95,8 +95,8 @@ export class Comparisons implements NodePart {
   readonly #schedule: ComparisonSchedule
   readonly #trial: Trial
   /**
-   * The servers that were found diverged. A server is removed when it restarts, and is then
-   * compared again without the usual pause.
+   * The servers that were found diverged. When one of them has restarted and asks for a comparison,
+   * it leaves this set, and is compared without the usual pause.
    */
   readonly #suspects = new Set<NodeId>()
   #running: { readonly fork: (work: Effect.Effect<void>) => void; readonly visit: Applier["visit"] } | undefined
@@ -218,10 +218,10 @@ export class Comparisons implements NodePart {
     this.#phase = { _tag: "Begun", round, previous: lastReported(this.#phase) }
     this.#running?.visit(round.index, (isExact) => {
       const state = this.#parts.state()
-      // Abstain if the state is not exactly that of the round's index. Even if `isExact`, a
-      // machine's own files may hold later changes (`aheadIndex`). Or the cluster is new or comes
-      // from `titan recover`, and its log has yet to jump to its first index
-      // (`domain/Bootstrap.ts`).
+      // Abstain if the state is not exactly that of the round's index. That can happen in two ways
+      // even if `isExact`. A machine that keeps its state in files may have started with later
+      // changes in them (up to `aheadIndex`). And the log of a new or recovered cluster may have
+      // yet to skip ahead to the cluster's first index (`mustMove`).
       const isFit = isExact && round.index >= state.aheadIndex && !mustMove(state) && this.#hashing < hashingMax
       if (!isFit) return Effect.sync(() => this.#report(leaderId, round, abstention))
       this.#hashing++
@@ -241,7 +241,8 @@ export class Comparisons implements NodePart {
     this.#schedule.onHashed(hashed.costMs)
     if (round !== this.#phase.round) return
     const mayReplace = this.#replacements < replacementsMs.length && !isReplacing(state, nowMs)
-    // Leave out any machine that the stored verdict names but that this program no longer compares.
+    // Report the machines in which earlier rounds have found this server diverged, except those
+    // that this program no longer compares.
     const machines = comparable(this.#parts.hashing)
     const diverged = (this.#parts.verdict.result?.diverged ?? []).filter(({ machine }) =>
       hashed.hashes.length === 0 || machines.has(machine)

@@ -35,7 +35,7 @@ export const readVerdict = <E>(read: Effect.Effect<Uint8Array | undefined, E>): 
 
 type Standing =
   | { readonly _tag: "Uncompared" }
-  /** An earlier process had diverged, and this one has not been compared yet. */
+  /** This server had diverged before it restarted, and has not been compared since. */
   | { readonly _tag: "Remembered"; readonly result: StateComparison }
   | { readonly _tag: "Compared"; readonly result: StateComparison }
 
@@ -109,8 +109,9 @@ export class OwnVerdict {
   /** Updates `result` immediately, and returns the effect that logs and stores it. */
   accept(given: StateComparison, hint?: string): Effect.Effect<void> {
     const before = this.result
-    // If this server had diverged already, keep the cause that was found then. A new guess would
-    // rest on which server has restarted last, and restarts after a divergence didn't cause it.
+    // If this server had diverged already, keep the probable cause (`suspicion`) that was found
+    // then. A new guess would blame the server that has restarted last, but a restart after the
+    // divergence can't have caused it.
     const isKnown = before !== undefined && before.diverged.length > 0 && given.diverged.length > 0
     const result = isKnown
       ? { index: given.index, disputed: given.disputed, ...toStored({ ...before, diverged: given.diverged }) }

@@ -37,15 +37,15 @@ const sliceBytes = 256 << 10
 const bytesPerMs = 200_000
 
 /**
- * If the measured time exceeds the estimate, as with a slow schema, it counts instead, up to this
- * multiple of the estimate. Without the limit, a process that was paused while it hashed would
- * postpone comparisons for hours.
+ * If hashing takes longer than `bytesPerMs` predicts, as with a slow schema, the measured time
+ * counts as the cost, but only up to this multiple of the prediction. Without the limit, a process
+ * that was paused while it hashed would postpone comparisons for hours.
  */
 const slownessMax = 100
 
 /**
- * Loads `node:crypto` only when it is needed. Services must not import modules of Node, because
- * bundles for other platforms contain them.
+ * Loads `node:crypto` only when it is needed. Files under `services/` must not import Node's
+ * modules, because these files are also bundled for other platforms.
  */
 const newHash = () => process.getBuiltinModule("node:crypto").createHash("sha256")
 

@@ -1,11 +1,12 @@
 /**
- * Watches a restarted server for a handler that was changed by mistake. No schema shows such a
- * change, so every restart counts as the *trial* of a new program. (The trial of a conversion
- * before a switch, in `upgrades/`, is something else.)
+ * Detects that a server has restarted with a program whose command handlers were changed by
+ * mistake, and so compute another state. The schemas don't show such a change, so every restart
+ * begins a *trial* of the server's program. (This is unrelated to the trial conversion of a state
+ * in `upgrades/`.)
  *
  * The server's state is compared with the others before it reports ready, and then more often than
- * usual for some minutes. If it differs from a server that has run for longer, a *senior* one, its
- * own program is the probable cause.
+ * usual for some minutes. If the state differs from that of a *senior* server, one that has run for
+ * longer, the restarted server's program is the probable cause.
  */
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"

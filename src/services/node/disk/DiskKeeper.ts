@@ -35,8 +35,8 @@ const pauseMsMin = 50
 const pauseMsMax = 1000
 
 /**
- * A command takes disk space three times: in the log and in two snapshots. Each copy also has
- * `overheadBytes`.
+ * A command's data takes disk space three times: in the log, in the latest snapshot, and in the
+ * next snapshot while that is written. Each copy also has `overheadBytes`.
  */
 const copies = 3
 const overheadBytes = 128
@@ -56,7 +56,10 @@ export class DiskKeeper implements DiskAccess {
    * to the history that all machines together keep for watches.
    */
   #keptBytes = Infinity
-  /** The room at the latest measurement, less what commands have taken since. */
+  /**
+   * The space for new data at the latest measurement (`Plan.roomBytes`), less the space that
+   * commands have reserved since.
+   */
   #leftBytes = Infinity
   /** The part of a snapshot that no machine reports, such as the sessions. */
   #otherBytes = 0
@@ -151,9 +154,9 @@ export class DiskKeeper implements DiskAccess {
 
   /**
    * Deletes this server's database files if a leader's snapshot of `sizeBytes` fits only without
-   * them. This can be necessary because this server's own snapshots share most of their database
-   * pages, so `DiskPlan.ts` keeps no space free for a second copy of them. But the leader's
-   * snapshot may differ in all of those pages.
+   * them. This server's successive snapshots share most of their database pages, so `DiskPlan.ts`
+   * keeps no space free for a second copy of those pages. But the leader's snapshot may share none
+   * of them, and then needs that space.
    */
   readonly makeRoomFor = Effect.fnUntraced(
     { self: this },
@@ -175,8 +178,8 @@ export class DiskKeeper implements DiskAccess {
   }
 
   /**
-   * Measures the free space, and divides it anew (`DiskPlan.ts`). If the storage can't tell its
-   * free space, the previous measurement stays.
+   * Measures the free space, and works out again how much of it is left for new data
+   * (`DiskPlan.ts`). If the storage can't tell its free space, the previous measurement stays.
    */
   readonly #measure: Effect.Effect<void> = Effect.suspend(() =>
     Effect.map(this.#parts.space, (space) => {
@@ -207,7 +210,7 @@ export class DiskKeeper implements DiskAccess {
     for (const user of use?.users ?? []) yield* user.release(this.#historyBytes())
     yield* this.#measure
     if (this.#step("Released", isRequested) !== "Trim") return
-    // Keep measuring during the snapshot, because commands are still admitted by these figures.
+    // Keep measuring during the snapshot, because `admit` still decides by the latest measurement.
     const measuring = Effect.forever(Effect.delay(this.#measure, pauseMsMin))
     yield* Effect.raceFirst(trimLog(this.#keptBytes), measuring)
     yield* this.#measure

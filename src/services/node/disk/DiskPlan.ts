@@ -70,7 +70,10 @@ export const make = (space: Space, footprint: Footprint, latestBytes: number): P
   return { heldBytes, reserveBytes, roomBytes, marginBytes, gainBytes: isWorthIt ? freedBytes : 0 }
 }
 
-/** A snapshot's list of pages takes less than this share of the size of those pages. */
+/**
+ * A snapshot's database pages are stored in a shared file, and the snapshot's own file only lists
+ * them. That list takes less than this share of the size of the pages.
+ */
 const listShare = 1 / 128
 
 interface Transfer {
@@ -84,7 +87,10 @@ interface Transfer {
 const fileBytesOf = (machines: ReadonlyArray<Footprint>): number =>
   machines.reduce((sum, { replaceableBytes = 0 }) => sum + replaceableBytes, 0)
 
-/** Returns true if a leader's snapshot fits only without the files of these machines. */
+/**
+ * Returns true if a leader's snapshot fits on this follower's disk only if these machines delete
+ * their database files.
+ */
 export const needsRoomOf = (machines: ReadonlyArray<Footprint>, space: Space, transfer: Transfer): boolean => {
   const { sizeBytes, spareBytes, stateBytes } = transfer
   const fileBytes = fileBytesOf(machines)

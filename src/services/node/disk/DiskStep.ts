@@ -1,6 +1,9 @@
 /**
- * Decides when a server makes room, and when its disk is full, as a pure function. An attempt to
- * make room lets the machines release what they can, and then takes a snapshot if that helps.
+ * Decides when a server makes room, and when its disk is full, as a pure function. *Room* is the
+ * free space that is left for new data, after the space that is held for snapshots and the
+ * *reserve* for deletes (`DiskPlan.ts`). In an *attempt* to make room, the state machines first
+ * free the space that they can spare. The server then takes a snapshot, if that lets it delete
+ * enough of the log or replace a larger snapshot.
  */
 import type { Footprint } from "../../machine/interface/DiskUse.ts"
 import type { Space } from "../../Storage.ts"
@@ -16,7 +19,7 @@ export const conditions = {
   Reclaiming: { isFull: false, isOverdrawn: true },
   /** There is no room even after an attempt to make some, so commands that add data are refused. */
   Full: { isFull: true, isOverdrawn: false },
-  /** The disk is full, and lacks the reserve too. */
+  /** The disk is full, and the reserve for deletes is used up too. */
   Overdrawn: { isFull: true, isOverdrawn: true }
 } as const
 
@@ -38,12 +41,13 @@ export interface State {
    */
   readonly progress: Moment
   /**
-   * The time of the latest snapshot that was tried although the estimates said it wouldn't help.
+   * The time of the latest snapshot that was tried although, by the estimates, it wouldn't fit or
+   * would free no space.
    */
   readonly doubtedAtMs: number
   /**
-   * The remaining room after the latest attempt to make room, counting only attempts that a write
-   * has requested. `onRefused` uses it.
+   * The room that was left after the latest attempt that a write had requested. `onRefused` uses
+   * this value, because a refused write may still occupy disk space when the room is measured.
    */
   readonly settledBytes: number
   /**
@@ -63,7 +67,7 @@ export interface Measurement {
 export interface Facts extends Measurement {
   readonly now: Moment
   readonly footprint: Footprint
-  /** The part of a snapshot that no machine reports. */
+  /** The size of those parts of a snapshot that no machine reports, such as the sessions. */
   readonly otherBytes: number
   /** True if a write has asked for an attempt to make room. */
   readonly isRequested: boolean

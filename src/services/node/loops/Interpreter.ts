@@ -1,6 +1,6 @@
 /**
- * Executes the commands of the core. Both functions may start their work when they are called,
- * before the returned effect runs (`Eager.ts`).
+ * Executes the commands of the core. `release` and `interpreter` may start executing a command at
+ * once, before the returned effect runs (`Eager.ts`).
  */
 import * as Effect from "effect/Effect"
 import { type Command, emptyWrite } from "../../../domain/Command.ts"

@@ -1,7 +1,7 @@
 /**
  * Runs work that needs a copy of a state in the heap, but can be tried again later, such as hashing
- * or the trial of a conversion. If memory runs short, it interrupts the work, because V8 would
- * otherwise end the process.
+ * or a trial run of converting a state to a machine's next version. If memory runs short, it
+ * interrupts the work, because V8 would otherwise end the process.
  */
 import * as Effect from "effect/Effect"
 import type { Heap, Usage } from "./Heap.ts"

@@ -1,4 +1,7 @@
-/** Measures the memory in which a node runs. It never forces a collection, which would pause it. */
+/**
+ * Measures the memory use of a node's process. It never forces a garbage collection, because that
+ * would pause the node.
+ */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
