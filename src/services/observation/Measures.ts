@@ -31,7 +31,7 @@ export interface Writes {
   readonly bytes: Histogram.Histogram
 }
 
-/** Traffic with another server since this one started. */
+/** The traffic with one peer since this server started. */
 export interface Traffic {
   readonly peer: NodeId
   /** True while this server is connected to the peer. */

@@ -2,8 +2,8 @@
  * Sends Effect's spans to the OpenTelemetry SDK that a program has registered.
  *
  * All 1.x copies of `@opentelemetry/api` in a process share the SDK through two global symbols.
- * This module reads them as another copy would. So Titan needs no dependency and no option, and
- * finds the SDK even if a bundler has hidden the package.
+ * This module reads those symbols directly, just as a copy of that package would. So Titan needs no
+ * dependency and no option, and finds the SDK even if a bundler has hidden the package.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -159,7 +159,7 @@ export const ofCaller = (): Context.Context<never> | undefined => {
   return active === undefined ? traced : Context.add(traced, Tracer.ParentSpan, fromSdk(active))
 }
 
-/** Calls a function of the program with `span` as the active span, if the SDK knows it. */
+/** Calls a function of the program with `span` as the active span, if `span` belongs to the SDK. */
 export const activating = <A>(span: Tracer.AnySpan | undefined, call: () => A): A => {
   const manager = span !== undefined && originals.has(span) ? registry()?.context : undefined
   return manager === undefined ? call() : manager.with(contextIn(span), call)

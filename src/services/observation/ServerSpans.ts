@@ -32,8 +32,8 @@ import * as Tracer from "effect/Tracer"
 export const Tracing = Context.Reference<boolean>("titan/Tracing", { defaultValue: () => false })
 
 /**
- * The tracer that the server's program provides. Unless `Tracing` is on, the server uses it only to
- * continue the traces of clients.
+ * The tracer that the server's program provides. The server uses it to continue the traces of
+ * clients. If `Tracing` is on, the server uses the fiber's own `Tracer` instead.
  */
 export const ProgramTracer = Context.Reference<Tracer.Tracer | undefined>("titan/ProgramTracer", {
   defaultValue: () => undefined

@@ -88,7 +88,9 @@ type TimeName = `${string}Ms${"" | "Min" | "Max"}`
 
 export const isTimeName = (name: string): boolean => /Ms(?:Min|Max)?$/.test(name)
 
-/** Options whose numbers of milliseconds may be durations. */
+/**
+ * The options `O`, where each numeric option in milliseconds also accepts a duration like "30s".
+ */
 export type WithUnits<O> = {
   readonly [K in keyof O]: K extends TimeName ? (number extends O[K] ? O[K] | Ms : O[K]) : O[K]
 }

@@ -53,9 +53,9 @@ export const hardLimit = (reported: number, read: (path: string) => string = rea
 }
 
 /**
- * Returns the process's resident memory other than objects and buffers. It leaves out pages of
- * mapped files, which Linux can reclaim. Call it when the process starts, because the resident size
- * stays high after data was freed.
+ * Returns the process's resident memory other than its JavaScript heap and its buffers. It leaves
+ * out pages of mapped files, which Linux can reclaim. Call it when the process starts, because the
+ * resident size stays high after data was freed.
  */
 export const restBytes = (): number => {
   const { external, heapUsed, rss } = process.memoryUsage()
@@ -86,8 +86,8 @@ const table = {
   waitingRequests: { per: 10_000, max: 100_000 },
   waitingBytes: { per: 4, max: 256 << 20 },
   /**
-   * The limit for unread answers on all connections of a port. Incomplete requests have a limit of
-   * the same size.
+   * The limit for answers that clients haven't read yet, summed over all connections of a port.
+   * Incomplete requests have a limit of the same size.
    */
   connectionBytes: { per: 2, max: 512 << 20 }
 }

@@ -35,7 +35,10 @@ export type Client<C extends Procedure, Q extends Procedure, E = never> =
     ) => Effect.Effect<P["successSchema"]["Type"], P["errorSchema"]["Type"] | MachineError>
   }
   & {
-    /** Emits the present answer of a query, and then changed ones. Its first error ends it. */
+    /**
+     * Emits the present answer of a query, and then a new answer when it changes. The stream ends
+     * with the query's first error.
+     */
     readonly watch: {
       readonly [P in Q as P["_tag"]]: (
         payload: P["payloadSchema"]["~type.make.in"]
@@ -107,10 +110,10 @@ const methods = <A>(
 type Call = Effect.Effect<unknown, unknown>
 
 /**
- * Sends a command. If it is refused with `DiskFull` and the caller is a consumer's handler, it
- * sends the command again with a flag that exempts it from the limit on waiting events
- * (`HandlerCommands.ts`). It checks for a handler only after a refusal, so that other calls stay
- * fast.
+ * Sends a command. A machine refuses commands with `DiskFull` while too many events wait for one of
+ * its consumers. If the caller is a consumer's handler, this function then sends the command again,
+ * with a flag that exempts it from that limit (`HandlerCommands.ts`). It checks for a handler only
+ * after a refusal, so that other calls stay fast.
  */
 const proposing =
   (propose: Untyped["propose"], ofHandler: () => Untyped) => (command: AnyRequest, outcomes: Outcomes) =>

@@ -1,6 +1,7 @@
 /**
- * Runs a *consumer*: a program's handler for a machine's events, whose position the cluster stores.
- * Every server starts the consumer, but only the leader delivers events to it (`Delivery.ts`).
+ * Runs a *consumer*: a program's handler for a machine's events, for which the cluster remembers
+ * how far it has got. Every server starts the consumer, but only the leader delivers events to it
+ * (`Delivery.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -54,7 +55,7 @@ type Node = RaftNode["Service"]
 
 /** Connects a machine's client to the nodes in its process, on which consumers run. */
 export interface Host {
-  /** Is `undefined` for a machine that runs alone. */
+  /** The machine's name, or `undefined` if the servers run it instead of the key-value store. */
   readonly machine: string | undefined
   readonly onEachNode: OnEachNode | undefined
   readonly events: (node: Node, after: LogIndex) => Stream.Stream<Emitted<unknown>, unknown>

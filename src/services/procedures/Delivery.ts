@@ -1,9 +1,8 @@
 /**
  * Delivers a machine's events to one *consumer*, a handler of the program, during one term of a
  * leader. The consumer's *position*, the log index up to which it has handled events, is stored
- * through the log. It calls the local node directly instead of using a client. So it needs no
- * token, and once this server has lost the leadership, it can no longer store the consumer's
- * position.
+ * through the log. This module calls the local node directly instead of using a client. So it needs
+ * no token, and it can't store a position any more once this server has lost the leadership.
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -100,10 +99,10 @@ export class Delivery<R> {
   #sliceEndMs = 0
   #hasWaited = true
   /**
-   * The log index at which the consumer was registered, if that is known. From then on, all servers
-   * keep every event for it, but before that they may have kept different ones. So if this leader
-   * lacks an event up to this index, it may skip the event. If it lacks a later one, the consumer
-   * waits.
+   * The log index at which the consumer was registered, if that is known. From that index on, all
+   * servers keep every event for the consumer. Servers may differ in which earlier events they have
+   * kept. So if this leader lacks an event up to this index, it may skip the event. If it lacks a
+   * later one, the consumer waits.
    */
   #optionalUpTo = 0
   #progress: Progress = { position: 0, hasBegun: false, failures: 0, error: "" }
@@ -168,8 +167,8 @@ export class Delivery<R> {
   readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<unknown, never, R> => {
     const { within } = this.#progress
     // If some of this entry's events were handled already, resume after them, but no later than at
-    // the last one. The stored count can be too high, because during a deployment the former
-    // leader's program may have emitted more events for the same entry.
+    // the last one. The stored count of handled events can be too high, because during a deployment
+    // the former leader's program may have emitted more events for the same entry.
     const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
     const from = (place: number): Effect.Effect<unknown, never, R> => {
       const id = this.#parts.hooks.consumers.idOf(index, place)
@@ -259,7 +258,10 @@ export class Delivery<R> {
     yield* Effect.sleep(storeEveryMs)
   }))
 
-  /** Waits for an entry that registers or drops the consumer, and then until `apply` has ended. */
+  /**
+   * Waits for an entry that registers or drops the consumer, and then yields, so that the machine
+   * can finish applying that entry's batch.
+   */
   readonly #nextChange: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     const { changed } = this.#parts.consumer
     yield* changed.await

@@ -1,11 +1,11 @@
 /**
  * Estimates from measurements how much memory a server uses, and defines when it is full. All sizes
- * are in bytes.
+ * are in bytes. The *states* are the data of the server's state machines.
  */
 
 /**
- * From this share of the memory on, commands that add data are refused. V8 ends a process that
- * stays far above it.
+ * Once this share of the memory is in use, commands that add data are refused. V8 ends a process
+ * whose usage stays far above this share.
  */
 export const fullShare = 3 / 4
 
@@ -15,7 +15,7 @@ export const fullShare = 3 / 4
  */
 export const reserveShare = 7 / 8
 
-/** The measurements of one kind of memory. */
+/** The measurements of either the heap or the whole process. */
 export interface Gauge {
   readonly max: number
   /** The lowest usage so far, which is taken as the usage without any state. */
@@ -43,7 +43,7 @@ export interface Sample {
 
 /**
  * Updates the estimate of the memory in use without garbage. Only a garbage collection can raise
- * it, because other samples include garbage.
+ * the estimate, because other samples include garbage.
  *
  * Between collections, the estimate falls in proportion if the states shrink. V8 hardly ever
  * collects while writes are refused, so a full server would otherwise stay full after a deletion.

@@ -10,7 +10,10 @@ import type { Origin } from "../Fairness.ts"
 import type { NodeBase } from "../NodePart.ts"
 import { heapStatesOf } from "./HeapStates.ts"
 
-/** Returns the error for a command that the machine's own `isFullFor` hook refuses. */
+/**
+ * Returns the error for a command that is refused because its state machine reports that it is full
+ * (`StateMachine.isFullFor`).
+ */
 export const ofMachine = (
   { machine, state }: Pick<NodeBase, "machine" | "state">,
   command: Uint8Array,

@@ -1,7 +1,7 @@
 /**
  * Lets servers tell each other how much memory they use, by notes (small messages outside of the
- * log). It also finds the server whose memory limits the cluster: take the majority of servers that
- * has the most room, and among them the fullest one.
+ * log). This module also finds the server whose memory limits the cluster: it takes the majority of
+ * servers that has the most free memory, and among those the fullest server.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

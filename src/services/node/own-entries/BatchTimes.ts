@@ -25,9 +25,10 @@ export const BatchClock = Context.Reference<BatchClock | undefined>("titan/Batch
 })
 
 /**
- * The session of these entries. A real session's id is the index of the entry that opened it, and
- * no log reaches this index. This is the second highest id, because `SessionOwners.ts` already uses
- * the highest one for commands in a session that the client doesn't own.
+ * The session of the batches' time entries. A real session's id is the index of the entry that
+ * opened it, and no log gets as long as the id used here. It is the second highest possible id,
+ * because `SessionOwners.ts` already uses the highest one for commands in a session that the client
+ * doesn't own.
  */
 const sequenced: Sequenced = { session: sequenceMax - 1, sequence: 1, firstUnanswered: 1 }
 
@@ -40,7 +41,7 @@ export const entry = (timeMs: number): Omit<Proposal, "requestId"> & { readonly 
   isPrefix: true
 })
 
-/** Returns true for the session of these entries, which no client may use. */
+/** Returns true for the session of the batches' time entries, which no client may use. */
 export const isReserved = ({ session }: Sequenced): boolean => session === sequenced.session
 
 /** Returns the time in a batch's time entry, or `undefined` for any other entry. */

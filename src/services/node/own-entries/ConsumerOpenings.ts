@@ -1,7 +1,7 @@
 /**
  * Registers each event consumer that the leader's program has, but the replicated state doesn't
- * know yet. The entry that does so *opens* the consumer. It precedes the commands of the next
- * batch, so a new consumer misses no event of this leader.
+ * know yet. The entry that does so *opens* the consumer. That entry precedes the commands of the
+ * next batch, so a new consumer misses none of the events that this leader's commands emit.
  */
 import type { LeaderState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
@@ -18,7 +18,7 @@ interface Parts extends Pick<NodeBase, "transport"> {
   readonly hosted: Hosted
   readonly delivery: Delivery
   readonly levels: FeatureLevels
-  /** Returns true while a switch of versions keeps this entry out of the log. */
+  /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
@@ -33,12 +33,13 @@ export class ConsumerOpenings implements Source {
 
   /**
    * Returns the reason to wait if some member's program has no schema for the machine's events.
-   * Such a member keeps no events, so the consumer would miss them if it became the leader.
+   * Such a member keeps no events, so the consumer would miss them if that member became the
+   * leader.
    *
    * Waiting has a price too: a consumer that starts "now" never gets the events that are emitted
-   * while it waits. So unlike other new entries, this one doesn't wait for members with
-   * `holdUpgrades`. Nor does it wait for a member that is down, if the feature level lets that
-   * member find out later that it lacks events (`Progress.since`).
+   * while it waits. So unlike other new kinds of entries, the opening doesn't wait for members with
+   * the option `holdUpgrades`. Nor does it wait for a member that is down, if the cluster's feature
+   * level lets that member find out later that it lacks events (`Progress.since`).
    */
   #findLackOfEvents(state: LeaderState): string | undefined {
     const { hosted: { machine: { nodeHooks }, name }, levels, transport } = this.#parts
@@ -77,9 +78,9 @@ export class ConsumerOpenings implements Source {
       // switch again.
       const awaitsSwitch = wasDropped && delivery.awaitsSwitch(version) && delivery.consumers.haveBlockedSwitch
       consumer.waitsBecause = reason ?? (awaitsSwitch ? `it begins again with version ${version}` : undefined)
-      // A dropped consumer must get the events since it was dropped, even if it was declared with
-      // "now". For such a consumer, the machine takes "oldest" to mean the position at which it was
-      // dropped.
+      // A consumer that the operator has dropped must get all events since the drop, even if it was
+      // declared with "now". So open it with "oldest": for a dropped consumer, the machine takes
+      // that to mean the position of the drop.
       const start = wasDropped ? "oldest" : consumer.start
       const bytes = hosted.addressed(ConsumerEntries.encode({ _tag: "Open", name, start }))
       const isDue = hasLevel && consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()

@@ -27,9 +27,10 @@ export const make = ({ machine, now }: NodeBase, levels: FeatureLevels): Source 
       levels.titanLevel(state) >= latest
         ? undefined
         : patiently(state, levels.refusalOfTitanLevel(state, levelFor(bytes))),
-    // A session's command that is refused here still goes through the log. Replace it with a
-    // placeholder, because the level may rise before it is appended, and servers would then apply a
-    // command that was refused.
+    // A session's command that is refused here still goes through the log, where its session finds
+    // out whether an earlier attempt was applied. Append a placeholder instead of its bytes. The
+    // feature level may rise before the entry is appended, and servers would then apply the refused
+    // command.
     voided: (bytes) => levelFor(bytes) === 0 ? bytes : find(bytes)?.addressed(voided) ?? bytes
   }
 }

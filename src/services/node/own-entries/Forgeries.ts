@@ -9,8 +9,9 @@ import type { Source } from "./OwnEntries.ts"
 
 /**
  * Returns a `Source` that writes no entries of its own, and only refuses forged ones. It guards
- * only the machines that use such entries. To a machine without a clock, the bytes of a time entry
- * are an ordinary command, and so are those of a version entry to a machine without versions.
+ * only the machines that use such entries. A machine without a clock takes the bytes of a time
+ * entry for an ordinary command. A machine without versions does the same with the bytes of a
+ * version entry.
  */
 export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source => ({
   entriesDue: () => [],

@@ -1,9 +1,11 @@
 /**
- * Writes the entries by which idempotency keys grow older and expire (`KeyTable.ts`). They don't
- * depend on commands, so keys also expire while the leader refuses all commands for lack of room.
+ * Writes the entries by which idempotency keys grow older and expire (`KeyTable.ts`). The leader
+ * writes these entries even without clients' commands, so keys also expire while the leader refuses
+ * all commands for lack of room.
  *
- * Each entry states how much time has passed on this leader since it applied the previous one. The
- * sum never exceeds the real time, so no key expires early, even if the servers' clocks differ.
+ * Each entry states how much time has passed on this leader since it applied the previous such
+ * entry. The sum of these times never exceeds the real time, so no key expires early, even if the
+ * servers' clocks differ.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -21,7 +23,7 @@ interface Parts {
   readonly hosted: Hosted
   readonly keys: Delivery["keys"]
   readonly clock: Clock.Clock
-  /** Returns true while a switch of versions keeps this entry out of the log. */
+  /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
@@ -59,8 +61,9 @@ export class KeyAging implements Source {
     }
     const sinceMs = this.#sinceMs ??= nowMs
     // If a leader fails, the time that it has not reported never counts towards the keys' age. So a
-    // new leader reports often at first, and keys still expire if leaders change often. Each pause
-    // is at most as long as this server had led when the pause began, so the pauses at most double.
+    // new leader reports often at first, and keys still expire if leaders change often. The pause
+    // before an entry is at most as long as this server had led when the pause began (but at least
+    // `pauseMs`), so the pauses grow gradually.
     const dueMs = sinceMs + Math.max(pauseMs, Math.min(keys.dueInMs, sinceMs - this.#ledSinceMs))
     const isDue = nowMs >= dueMs && !isFrozen(hosted.addressed(KeyEntries.aging(pauseMs)))
     if (!isDue) this.#timer.arm(nowMs < dueMs ? dueMs : nowMs + pauseMs)

@@ -1,7 +1,8 @@
 /**
- * Writes into the log how a machine computes its idempotency keys. A program with an edited
- * `primaryKey` would not recognize a repeated command, and would apply it twice. With this record,
- * such a program refuses to start (`KeyChanges.ts`).
+ * Writes into the log how a machine computes its idempotency keys. A procedure's `primaryKey`
+ * function derives the key from a command. A program in which that function was edited would not
+ * recognize a repeated command, and would apply it twice. With this record, such a program refuses
+ * to start (`KeyChanges.ts`).
  *
  * The program's previous release would refuse to start too, if it lacks a `primaryKey` that the
  * record lists. To keep a rollback possible, the leader writes the record only once all members
@@ -22,7 +23,7 @@ interface Parts extends Pick<NodeBase, "transport"> {
   readonly hosted: Hosted
   readonly delivery: Delivery
   readonly levels: FeatureLevels
-  /** Returns true while a switch of versions keeps this entry out of the log. */
+  /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
@@ -55,8 +56,8 @@ export class KeyRecords implements Source {
 
   #compare(record: KeyEntries.KeyRecord): Own | undefined {
     const { delivery: { keys: { record: stored, size }, usedKeys }, hosted } = this.#parts
-    // If keys are stored but this version has no record yet, nothing says which procedures they
-    // belong to. So treat the keys of all procedures as used.
+    // If keys are stored but this version of the machine has no record yet, nothing says which
+    // procedures the keys belong to. So treat the keys of all procedures as used.
     const known = (stored?.version === record.version ? stored : size > 0 ? record : undefined)?.marks ?? {}
     const marks = Object.entries(record.marks).filter(([tag, mark]) =>
       usedKeys.has(tag) || Object.hasOwn(known, tag) || (mark !== "" && Object.values(known).includes(mark))

@@ -27,8 +27,9 @@ const sleepMsMax = 86_400_000
 
 /**
  * A machine's time can be ahead of the leader's clock, for example because an earlier leader had a
- * wrong date. It then advances at this rate, so that the clock catches up. If it stood still
- * instead, no timer would fire until that date.
+ * wrong date. The machine's time then advances at this fraction of the real rate, so that the
+ * leader's clock catches up. If the machine's time stood still instead, no timer would fire until
+ * the wrong date.
  */
 const rateWhileAhead = 0.95
 
@@ -149,8 +150,8 @@ export class MachineClocks implements Source {
     for (const time of this.#times) {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
       // The cluster lacks the feature level for time entries. `tooNew` normally refuses such
-      // commands, but it hasn't seen these, because they arrived just before this server began to
-      // lead.
+      // commands, but these commands have bypassed it, because they arrived just before this server
+      // began to lead.
       if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
       if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
     }

@@ -1,8 +1,8 @@
 /**
  * Opens the state machines that share the log with the key-value store (`StateMachine.machines`),
  * and refuses their commands until then. A machine opens by an entry of the log, its *opening*,
- * which the leader appends once every member has told it that it has the machine. Later openings
- * raise the machine's feature level, or declare a new schema for its commands.
+ * which the leader appends once every member has announced that its program has the machine. Later
+ * openings raise the machine's feature level, or declare a new schema for its commands.
  *
  * In `loops/`, `requests/` and `waiting/`, an "opening" is something else: a client's request to
  * open a session.
@@ -41,7 +41,7 @@ export class MachineOpenings implements Source {
     this.#parts = parts
   }
 
-  /** The machines of each member that is connected. */
+  /** Returns the machines that this server and each connected member support, with their levels. */
   #announced({ id }: NodeState): ReadonlyMap<NodeId, Readonly<Record<string, number>>> {
     const { machine, transport } = this.#parts
     return new Map(transport.supportedMachines()).set(id, machine.machines?.supported ?? {})
@@ -55,8 +55,8 @@ export class MachineOpenings implements Source {
     // machine's initial state.
     if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return false
     const command = machines.opening(() => {
-      // While a member holds upgrades, act as if it supported no machine, so that none opens.
-      // Openings that only declare a schema are still written.
+      // While any member has the option `holdUpgrades`, act as if no machine were supported, so
+      // that none opens. Openings that only declare a schema are still written.
       if (hold.holders(state).length > 0) return [{}]
       const announced = this.#announced(state)
       return Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})
@@ -82,8 +82,9 @@ export class MachineOpenings implements Source {
   }
 
   #refusal(state: LeaderState, { isInForce, level, name }: Needed): TooNew {
-    // The machine is open at this level already, and only waits for this leader to declare its
-    // schema. That needs no other member, so let the client try again instead of refusing.
+    // The machine is open at this level already, and the command only waits for this leader to
+    // write the machine's schema into the log. That needs no other member, so let the client try
+    // again instead of refusing.
     if (isInForce === true) return "Soon"
     const announced = this.#announced(state)
     const obstacle = findObstacle(this.#parts.transport, {

@@ -23,8 +23,8 @@ export type TooNew = Uint8Array | "Soon" | undefined
 export interface Source {
   /**
    * Returns true to ask for a batch even if no client sends a command. The leader calls it after
-   * each turn, provided that it has applied the entries of earlier terms, and the previous batch
-   * that this source asked for.
+   * each turn of its main loop, but only once it has applied both the entries of earlier terms and
+   * the previous batch that this source asked for.
    */
   readonly needsBatch?: (state: LeaderState) => boolean
   /**
@@ -37,13 +37,14 @@ export interface Source {
     commands: ReadonlyArray<Proposal>,
     hasAsked: boolean
   ) => ReadonlyArray<OwnEntry> | "TooEarly"
-  /** Called when the log has taken these entries. */
+  /** Called when the entries from `entriesDue` have been appended to the log. */
   readonly onAppended?: (state: NodeState, hasAsked: boolean) => void
   /** Returns the reply to a command that must stay out of the log, such as a forged entry. */
   readonly refusalOf?: (command: Uint8Array) => Uint8Array | undefined
   /**
-   * Returns true if a refused command has the right types, and fails only this program's checks. An
-   * earlier leader with other checks may then have accepted an attempt of the same command.
+   * Returns true if a refused command has the right types, and fails only a filter of this
+   * program's schema. An earlier leader with other filters may then have accepted an attempt of the
+   * same command.
    */
   readonly failsOnlyChecks?: (command: Uint8Array) => boolean
   /** Refuses a command that needs an entry which not all members can apply. */
@@ -51,8 +52,9 @@ export interface Source {
   /** Returns a command with the same meaning, to be tried in place of one that is too new. */
   readonly substitute?: (state: LeaderState, command: Uint8Array) => Uint8Array | undefined
   /**
-   * Returns the placeholder that is appended instead of a session's command that is too new. No
-   * server applies it.
+   * Returns the placeholder to append instead of a session's command that `tooNew` has refused.
+   * Such a command still goes through the log, because an earlier attempt may have been applied. No
+   * server applies the placeholder.
    */
   readonly voided?: (command: Uint8Array) => Uint8Array
   /** Returns true if reads must be refused until an entry of this source is applied. */
@@ -75,7 +77,7 @@ export interface Batch {
   readonly shares: ReadonlyArray<{ readonly slot: Slot; readonly index: number; readonly hasAsked: boolean }>
 }
 
-/** The request id of the leader's own entries. No caller waits for it. */
+/** The request id of the leader's own entries, for which no caller waits. */
 const withoutCaller = 0
 
 export class OwnEntries {
@@ -90,8 +92,8 @@ export class OwnEntries {
   }
 
   /**
-   * Asks the sources whether they need a batch. If one does, it offers a `Propose` event without
-   * proposals, which makes the turn loop form a batch. Called after each turn.
+   * Asks the sources whether they need a batch. If one does, this method offers a `Propose` event
+   * without proposals, which makes the turn loop form a batch. Called after each turn.
    */
   observe(state: NodeState, nowMs: number): void {
     if (!isLeader(state) || !isSettled(state)) return
@@ -127,8 +129,8 @@ export class OwnEntries {
   }
 
   /**
-   * Tells the sources which of their entries were appended. Called with the state after the core
-   * has handled the batch, of which it may have accepted only the first entries.
+   * Tells the sources which of their entries were appended. `state` is the state after the core has
+   * handled the batch. The core may have accepted only the batch's first entries.
    */
   onProposed({ shares }: Batch, state: NodeState): void {
     for (const { hasAsked, index, slot } of shares) {

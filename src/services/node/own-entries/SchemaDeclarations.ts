@@ -3,11 +3,12 @@
  * could misread a new command. So the leader refuses a command that it or another member can't read
  * (`Agreement.ts`).
  *
- * Before the first command that needs a new schema, it also writes a *declaration* into the log: an
- * entry with that schema's *layout*, a description of its encoding. Each server can then check that
- * it reads the following commands as they were meant (`CommandGuard.ts`). For a named machine, the
- * declaration is an *opening*, the kind of entry that also adds the machine to the cluster
- * (`MachineOpenings.ts`). A machine that runs *alone*, without the store, has a special entry.
+ * Before the first command that needs a new schema, the leader also writes a *declaration* into the
+ * log: an entry with that schema's *layout*, a description of its encoding. Each server can then
+ * check that it reads the following commands as they were meant (`CommandGuard.ts`). For a machine
+ * that shares the log with the key-value store, the declaration is an *opening*, the kind of entry
+ * that also adds the machine to the cluster (`MachineOpenings.ts`). A machine that runs *alone*,
+ * without the store, has a separate kind of entry for declarations.
  */
 import type { Configuration } from "../../../domain/Configuration.ts"
 import type { Proposal } from "../../../domain/Event.ts"
@@ -64,8 +65,8 @@ export class SchemaDeclarations implements Source {
   readonly #typed: ReadonlyArray<Typed>
   readonly #known = new Map<Hosted, Known>()
   /**
-   * The level that each machine had before this server could raise it. `#judge` needs it to tell
-   * whether a level was raised under an earlier program.
+   * The feature level that each machine had before this server could raise it. `#judge` needs it to
+   * tell whether a level was raised under an earlier program.
    */
   readonly #firstLevels = new Map<Hosted, number>()
   #members: ReadonlyArray<Member> = []
@@ -170,12 +171,13 @@ export class SchemaDeclarations implements Source {
     if (command === undefined || isBookkeeping(command)) return undefined
     const { levels } = hosted.machine
     const level = levels?.neededFor(command) ?? 0
-    // The command needs a level that the machine lacks. No server will apply it, so its schema
-    // doesn't matter.
+    // The command needs a feature level that the machine lacks. No server will apply it, so its
+    // schema doesn't matter.
     if (level > hosted.declarations.level(state)) return undefined
-    // A level is raised only when all members support it. So a command's level can prove that a
-    // member which is down knows the command. But a level that rose on demand under an earlier
-    // program proves nothing, because a later release may have added fields to its commands.
+    // A feature level is raised only when all members support it. So if the command needs a level
+    // that is in force, even a member that is down must know the command. The exception is a level
+    // that rose only because a command needed it (`risesOnDemand`), and did so under an earlier
+    // program. A later release may have added fields to that level's commands.
     const usedLevel = levels?.risesOnDemand === true ? this.#firstLevels.get(hosted) ?? Infinity : 0
     return agreement.judge(command, level > usedLevel)
   }
@@ -202,8 +204,8 @@ export class SchemaDeclarations implements Source {
     if (agreement?.isComplete !== false) return undefined
     const verdict = this.#judge(state, hosted, agreement, bytes)
     // A command may be too new only because it has a new optional field that is `undefined`. Leave
-    // that field out if the command would otherwise be refused. If it only needs a declaration
-    // first, it stays as its client wrote it.
+    // that field out if the command would otherwise be refused. If the command only needs a
+    // declaration first, it stays as its client wrote it.
     const isRefused = verdict?._tag === "Refuse"
       || (verdict?.part !== undefined && this.#parts.hold.holders(state).length > 0)
     const command = isRefused ? hosted.commandIn(bytes) : undefined

@@ -4,9 +4,9 @@
  * cluster's history has changed. The leader *begins* the timeline by writing that id into the log,
  * and requests wait until it has.
  *
- * The command that writes it needs a feature level, which rises when all members are connected. If
- * a member runs an earlier program, or does not connect in time, requests go on without a timeline.
- * Subscriptions wait for as long as a member is missing.
+ * The command that writes the id needs a feature level, which rises when all members are connected.
+ * If a member runs an earlier program, or does not connect in time, requests go on without a
+ * timeline. Subscriptions have no such time limit, and wait for as long as a member is missing.
  *
  * Once the level is high enough, the log gets no command of a client before the timeline begins.
  */
@@ -123,11 +123,11 @@ export class Timelines implements Source {
       const beganAt = this.#parts.machine.timelines?.beganAt?.(this.#parts.clusterId) ?? 0
       // Sessions with a lower id count as being from an earlier timeline. A session's id is a log
       // index. Put the limit somewhat before the timeline's first entry, because sessions can be
-      // opened shortly before that entry if a member is missing. The sessions from a backup have
-      // far lower ids.
+      // opened shortly before that entry if a member is missing. The sessions that a restore brings
+      // back from a backup have far lower ids, so they stay below the limit.
       this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
     }
-    // Subscriptions come first, so that they begin before the writes that have waited.
+    // Resume the subscriptions first, so that they see the writes that have been waiting too.
     this.#subscriptions.any.observe()
     this.#subscriptions.needing.observe()
     this.#requests.observe()
@@ -172,7 +172,7 @@ export class Timelines implements Source {
 
   /**
    * Returns true if the timeline is yet to begin, and no known obstacle prevents it: neither a
-   * connected member that lacks the feature level, nor `holdUpgrades`.
+   * connected member that lacks the feature level, nor a member with the option `holdUpgrades`.
    */
   #isComing(state: NodeState): boolean {
     if (this.#hasBegun) return false
@@ -208,7 +208,8 @@ export class Timelines implements Source {
 
   /**
    * Returns a stream that ends when a subscription need not wait for the timeline any longer
-   * (`SubscriptionContext.timeline`).
+   * (`SubscriptionContext.timeline`). If it has to wait, the stream first emits an empty message,
+   * which tells the client that its subscription is open.
    */
   readonly awaited = (isNeeded: boolean): Stream.Stream<Uint8Array> =>
     Stream.suspend(() => {

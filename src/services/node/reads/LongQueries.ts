@@ -1,10 +1,11 @@
 /**
  * Runs long queries beside the apply loop. Such a query *detaches*: it gets its own copy of the
  * state, or of the part that it reads, and the loop goes on without it. A copy takes more memory as
- * commands change the state, so only a few queries may have a copy at the same time. Such a query
- * holds a *place*, and the others wait for one. Brief queries have a separate limit, so that they
- * don't wait for those that take seconds. Queries of different *origins*, the named callers of
- * `Fairness.ts`, take turns.
+ * commands change the state, so only a few queries may have a copy at the same time. A query with a
+ * copy holds a *place*, and the others wait for a free place. Queries that declare themselves
+ * *brief* have a separate limit, so that they don't wait for those that take seconds. Queries of
+ * different *origins* take turns. An origin is a caller with its own share of the node, such as a
+ * token with limited rights (`Fairness.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -116,8 +117,8 @@ export class LongQueries {
     )
 
   /**
-   * Lets a query go on beside the apply loop without a copy of the state, because it may see later
-   * commands (`ReadContext.leave`).
+   * Lets a query go on beside the apply loop without a copy of the state, for queries that are
+   * allowed to see the effects of later commands (`ReadContext.leave`).
    */
   readonly leave: Effect.Effect<void> = Effect.withFiber((fiber) => {
     this.#left.add(fiber)
@@ -169,8 +170,8 @@ export class LongQueries {
    */
   start(index: LogIndex, max: number = longQueriesMax): void {
     const onStart = (query: unknown): void => {
-      // Keep the index of the first copy. A restore may have replaced the state since, but a second
-      // copy still comes from the state that the query began with.
+      // Keep the index of the first copy. A query that detaches again gets a second copy. That copy
+      // comes from the state that the query began with, even if a snapshot has been restored since.
       if (!this.#copiedAt.has(query)) this.#copiedAt.set(query, index)
     }
     for (const lane of this.#lanes) lane.start(max, onStart)

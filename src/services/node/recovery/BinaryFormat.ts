@@ -91,7 +91,8 @@ const keys = (): ReadonlyArray<unknown> => {
 
 /**
  * Returns the order in which a sample map and set list their items. The map also shrinks and grows
- * again, and some keys have equal hashes, because both can affect the order.
+ * again, and some keys have equal hashes, because removals and hash collisions can affect the
+ * order.
  */
 const orders = (): ReadonlyArray<number> => {
   const all = Array.from({ length: 120 }, (_, n) => ({ n, [Hash.symbol]: () => Math.imul(n % 100, 0x9e37_79b1) }))
@@ -115,7 +116,8 @@ const hasReleasedOrder = memoize((hash: (key: unknown) => number): boolean =>
 
 /**
  * Refuses an Effect under which a `HashMap` or `HashSet` has another order. A handler that iterates
- * over one would compute another state, and the servers' comparison depends on the order too.
+ * over one would compute another state, and the hashes by which servers compare their states depend
+ * on the order too.
  */
 export const checkHashes = (
   machine: Service,

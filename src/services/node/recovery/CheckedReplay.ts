@@ -1,7 +1,8 @@
 /**
- * Checks at a start that this program computes the same results and states from the log as the
- * previous process did. Before the node runs, it applies the entries for which that process has
- * stored checksums (`ChecksumKeeper.ts`), and refuses to start if they differ.
+ * Checks, when a server starts, that this program computes the same results and states from the log
+ * as the previous process did. Before the node runs, this module applies the entries for which the
+ * previous process has stored checksums (`ChecksumKeeper.ts`), and refuses to start if the new
+ * checksums differ.
  *
  * A false refusal could stop a whole cluster. So stored checksums count only if both the snapshot
  * at which they begin and the entry at which they end are on the disk.

@@ -1,6 +1,6 @@
 /**
- * Holds back a starting server's writes until all checks have passed. If this program is refused,
- * the disk is then unchanged, and the previous program can still start.
+ * Holds back a starting server's writes until all checks have passed. If a check refuses to start
+ * this program, the disk is unchanged, and the previous program can still start.
  */
 import * as Effect from "effect/Effect"
 import type { Storage, StorageError } from "../../Storage.ts"

@@ -39,7 +39,7 @@ export interface Recovered {
   /**
    * Carries out the writes that recovery has held back, such as the record of this program's
    * schemas. Run it only after all checks of the start, so that a refused program leaves the disk
-   * as the previous one needs it.
+   * unchanged, and the previous program can still start.
    */
   readonly accept: Effect.Effect<void, StorageError>
 }
@@ -88,7 +88,8 @@ export const recover = Effect.fnUntraced(function*(
   const replayed = yield* CheckedReplay.run(adapted, restored, recovered, expected)
   if (restored.isInitial) yield* held.release
   // An earlier version of `titan recover` wrote a snapshot without content, which stands for the
-  // initial state. Replace it with a real one, because other servers need the state itself.
+  // initial state. Replace that snapshot with a real one, because other servers need the state
+  // itself.
   const snapshot = restored.isInitial
     ? yield* storage.saveSnapshot(
       recovered.snapshot,

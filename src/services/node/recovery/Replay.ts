@@ -1,11 +1,12 @@
 /**
  * A restore from an archive writes a snapshot that holds an earlier state and the log entries after
- * it (`ReplayContent.ts`). This module applies those entries before the node runs. They keep their
- * indices, so that the store's keys keep their revisions.
+ * it (`ReplayContent.ts`). This module applies those entries before the node runs. The entries keep
+ * their indices, so that the store's keys keep their revisions.
  *
  * Only the last step is durable: the snapshot of the result replaces the one with the entries.
- * After a crash or an error, the next start replays all of them again. A database then rebuilds its
- * file, because the file's last command is not in the log.
+ * After a crash or an error, the next start replays all entries again. A SQL database, which keeps
+ * its state in a file of its own, then rebuilds that file, because the last command applied to the
+ * file is not in the node's log.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
@@ -53,8 +54,9 @@ export interface State {
 const progressMs = 10_000
 
 /**
- * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). A
- * command's schema is known only from the first log entry on that declares a schema.
+ * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). The
+ * schema with which commands were written is unknown until the replay reaches a log entry that
+ * declares it.
  */
 export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
@@ -136,8 +138,8 @@ export const apply = Effect.fnUntraced(
     let block: ReadonlyArray<Entry> = []
     machine.nodeHooks?.attach?.(accessTo(source, (index) => {
       const entry = block[index - (block[0]?.index ?? 0)]
-      // Fail if a database asks for an entry of an earlier block, which is no longer in memory. It
-      // would otherwise rebuild its file forever.
+      // Fail if a database asks for an entry of an earlier block, which is no longer in memory. The
+      // database would otherwise rebuild its file forever.
       if (entry === undefined && index > head.base) Deferred.doneUnsafe(lost, Effect.fail(lostFile))
       return entry
     }))

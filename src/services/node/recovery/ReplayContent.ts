@@ -1,7 +1,8 @@
 /**
  * Format 5 of a snapshot's content (`SessionContent.ts`): an earlier state, and the committed
- * entries that follow it. A restore from an archive writes it, because only the server's own
- * program can apply these entries. The server replaces it when it starts (`Replay.ts`).
+ * entries that follow it. A restore from an archive writes this format, because only the server's
+ * own program can apply these entries. When the server starts, it applies them and saves an
+ * ordinary snapshot instead (`Replay.ts`).
  *
  * ```
  * content = format u8 (5) · base u48 · last u48 · levelMin u48 · state · entries          (big-endian)
@@ -31,8 +32,8 @@ export interface Head {
 const headBytes = 19
 
 /**
- * Raises the feature level of a restored cluster to at least `levelMin`, from `index` on. Level 0,
- * which is `undefined` here, is not raised.
+ * Raises the feature level of a restored cluster to at least `levelMin`, from `index` on. A cluster
+ * at level 0 (`level` is `undefined`) stays at that level.
  */
 export const levelAtLeast = (level: Raised | undefined, levelMin: number, index: LogIndex): Raised | undefined =>
   level !== undefined && level.level < levelMin ? { level: levelMin, index } : level

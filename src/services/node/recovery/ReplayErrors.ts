@@ -1,6 +1,6 @@
 /**
  * Builds the errors for the replay of restored log entries (`Replay.ts`). The replay uses the same
- * checks as a running node, but their advice doesn't apply to a restore.
+ * checks as a running node, but the advice in those checks' errors doesn't apply to a restore.
  */
 import * as Effect from "effect/Effect"
 import { CommandUnreadable } from "../../machine/compatibility/CommandGuard.ts"
@@ -26,8 +26,8 @@ const toError = (cause: unknown): StorageError => {
 }
 
 /**
- * Rewrites the errors of a replay. It also converts defects, because machines die if they can't
- * read a state or a command.
+ * Rewrites the errors of a replay. It also converts defects, because a machine reports a defect if
+ * it can't read a state or a command.
  */
 export const explained = <A>(replay: Effect.Effect<A, StorageError>): Effect.Effect<A, StorageError> =>
   Effect.catchDefect(Effect.mapError(replay, toError), (defect) => Effect.fail(toError(defect)))

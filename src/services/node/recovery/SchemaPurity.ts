@@ -28,11 +28,11 @@ const subjectOf = ({ name }: Hosted): string => `the state machine ${name}`.trim
 
 const isNew = ({ isOpen, name }: Hosted, log: Recovered): boolean => {
   // A server that joins, or waits for a snapshot, can't tell whether the cluster has this machine
-  // already. Assume that it has, so that the server isn't refused by mistake.
+  // already. Assume that the cluster has it, so that the server isn't refused by mistake.
   const lacksState = log.damage !== undefined || log.prev.index > log.snapshot.last.index
   if (lacksState || Configuration.isUnknown(log.configuration)) return false
-  // An empty disk doesn't prove that the cluster is new, because it may replace a lost one.
-  // `refusingNewCluster` decides that case after the first election.
+  // An empty disk doesn't prove that the cluster is new, because the disk may be the replacement
+  // for a lost one. `refusingNewCluster` decides that case after the first election.
   const isEmpty = log.entries.length === 0 && log.snapshot.last.index === 0
   if (isEmpty && Configuration.members(log.configuration).length > 1) return false
   if (name === "") return isPristine(log)
@@ -55,10 +55,10 @@ const checkKeys = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageE
 }
 
 /**
- * Refuses a machine whose keys hash differently between processes, in a new cluster of several
- * servers. At the start, `isNew` can't tell that such a cluster is new. The cluster is certainly
- * new once a server with a blank log wins an election, so the returned part stops that server at
- * that moment.
+ * In a new cluster of several servers, refuses a machine whose `HashMap` or `HashSet` has keys that
+ * hash differently between processes. When a server starts, `isNew` can't tell that such a cluster
+ * is new. The cluster is certainly new once a server with a blank log wins an election, so the
+ * returned `NodePart` stops that server at that moment.
  */
 export const refusingNewCluster = (machine: Service): NodePart | undefined => {
   const [problem] = hostedBy(machine).all.flatMap((hosted) => {
@@ -76,9 +76,10 @@ export const refusingNewCluster = (machine: Service): NodePart | undefined => {
 }
 
 /**
- * Refuses to start if a filter that reads the clock now rejects a command in the log, because the
- * replay would skip a command that was acknowledged. The checksums of `CheckedReplay.ts` don't find
- * all such cases, because they lack the last second before a crash.
+ * Refuses to start if a command in the log no longer passes its schema, because a filter of the
+ * schema reads the clock. The replay would otherwise skip a command that was acknowledged. The
+ * checksums of `CheckedReplay.ts` don't find all such cases, because they don't cover the last
+ * second before a crash.
  */
 const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, StorageError> => {
   const { entries, snapshot } = log

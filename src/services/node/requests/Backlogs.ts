@@ -1,7 +1,8 @@
 /**
  * Refuses the commands of a machine whose event consumer is too far behind, because the events that
  * wait for it would fill the memory. The leader decides this before a command enters the log.
- * Servers may keep different events, so deciding it in `apply` could give them different states.
+ * Servers may differ in which events they still keep, so a decision in `apply` could give them
+ * different states.
  */
 import { DiskFull } from "../../errors/RaftErrors.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"

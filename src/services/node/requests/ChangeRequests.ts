@@ -16,9 +16,9 @@ type Requesting = Pick<Parts, "handOvers" | "isStopped" | "now" | "requests" | "
 type Preparing = Requesting & Pick<Parts, "machine">
 
 /**
- * Submits a change, and waits for its result. A handover (`isHandover`) is accepted even if too
- * many requests wait, because clients must not keep a stopping or unhealthy leader from handing
- * over.
+ * Submits a change, and waits for its result. A handover (`isHandover`) is a transfer of leadership
+ * for a stop or for a state machine. It is accepted even if too many requests wait, because clients
+ * must not keep a stopping or unhealthy leader from handing over.
  */
 const submitted = (
   { isStopped, requests }: Requesting,
@@ -76,9 +76,9 @@ const prepared = (
     const whole = preparation === undefined
       ? transfer
       : Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
-    // If the server is stopping, resume the machine only after a delay. The caller of `handOver`
-    // needs that time to stop the server. The machine must still resume, because the caller may
-    // decide to keep the server running.
+    // If the server is stopping, let the machine take new work only after a delay. The caller of
+    // `handOver` needs that time to stop the server. The machine must still resume eventually,
+    // because the caller may decide to keep the server running.
     return Effect.ensuring(whole, Effect.sync(() => early.resume(isStopping ? preparationMsMax : 0)))
   })
 

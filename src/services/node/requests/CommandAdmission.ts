@@ -93,8 +93,9 @@ type Refusal = Exclude<ProposeError, OutcomeUnknown>
 
 /**
  * The decision about a new command: the node refuses it, answers it at once, or sends it through
- * the log. In the last case, if the machine answers "unreadable", the caller gets `ifUnreadable`
- * instead.
+ * the log. `ifUnreadable` is set for a refused command that still goes through the log, to find out
+ * whether an earlier attempt was applied. If none was, the result is "unreadable", and the caller
+ * gets the refusal in `ifUnreadable` instead.
  */
 export type Admission =
   | { readonly _tag: "Refuse"; readonly error: Refusal; readonly isUnreserved?: true }
@@ -116,8 +117,8 @@ const notLeader = (state: NodeState.NodeState): NotLeader => {
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
 /**
- * Decides whether a command may enter the log. If `received.voided` is set, the command was refused
- * when it was checked against the running version's schema (its *translation*), and `command` is a
+ * Decides whether a command may enter the log. If `received.voided` is set, the command has already
+ * failed the check against the schema of the machine's running version, and `command` is a
  * placeholder that no server applies.
  */
 export type Admit = (
@@ -166,16 +167,17 @@ export const make = (parts: Parts): Admit => {
     // session, its placeholder still goes through the log, which alone can tell whether an earlier
     // attempt was applied (rule R4).
     if (isVoided) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
-    // A copy of a session's command may arrive after the level has risen, and must get the same
-    // answer (rule R4). So that command goes through the log even if it is too new.
+    // A command that is too new for the cluster's feature level is refused at once only if it has
+    // no session. In a session, a retry may arrive after the level has risen, and must get the same
+    // answer (rule R4). So that command goes through the log, where the session records the answer.
     if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
     if (isRetry(parts, state, sequenced)) {
       // A retry is never refused, but its entry takes disk space, so count that.
       disk.admit(command)
       return { _tag: "Accept", ifUnreadable: tooNew, isRetry: true }
     }
-    // Commands from a consumer's handler are exempt from the limit on waiting events. Otherwise the
-    // handler could never finish its event, and the backlog would never shrink.
+    // Commands from the handler of an event consumer are exempt from the limit on waiting events.
+    // Otherwise the handler could never finish its event, and the backlog would never shrink.
     const behind = received?.isOfHandler === true ? undefined : refusalOfBacklog(command)
     // Until a new leader has applied its log, it can't tell whether this is the retry of a command
     // that was applied. So let the client try again, instead of saying "not applied".

@@ -48,9 +48,9 @@ const finishOf = (received: Received | undefined): Finish | undefined =>
   received?.refusal === undefined ? received?.finish : replacing(received.refusal, received.finish)
 
 /**
- * Returns the reply to a command that is answered without going through the log. "Unreadable" would
- * allow the client to send the command again, but only the log can show that no earlier attempt was
- * applied. So the client gets `refusedBySchema` instead.
+ * Returns the reply to a command that is answered without going through the log. If that answer is
+ * "unreadable", the client would conclude that it may send the command again. But only the log can
+ * show that no earlier attempt was applied, so the client gets `refusedBySchema` instead.
  */
 const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Uint8Array =>
   received?.finish !== undefined && received.refusal === undefined && isUnreadable(answer)
@@ -59,8 +59,8 @@ const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Ui
 
 /**
  * Builds the reply to a refused command of a session. A placeholder went through the log, because
- * an earlier attempt may have been applied. If none was, the log answers "unreadable", and the
- * caller gets `refusal`.
+ * an earlier attempt may have been applied. If none was, the placeholder's result is "unreadable",
+ * and the caller gets `refusal`.
  */
 const refusing = (refusal: Uint8Array, received: Received | undefined): Finish => (answer) =>
   replyWithoutLog(received, isUnreadable(answer) ? refusal : answer)
@@ -142,8 +142,8 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       resume(Exit.succeed(replyWithoutLog(received, admission.answer)), at)
       return undefined
     }
-    // Count a command that waits for room in a quota as `QuotaFull`, so that the metrics don't
-    // suggest an overloaded server.
+    // Count a command that found no room in a quota as `QuotaFull`, even if its error is
+    // `Overloaded`, so that the metrics don't suggest an overloaded server.
     requests.counts.refuse(admission.isUnreserved === true ? { _tag: "QuotaFull" as const } : admission.error)
     resume(Exit.fail(admission.error), at)
     return undefined

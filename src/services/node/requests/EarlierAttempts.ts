@@ -44,8 +44,8 @@ const mayExist = ({ applier, turns, pacedWrites }: Parts, sequenced: Sequenced):
 
 /**
  * Returns the error for a command whose latest attempt has failed: `OutcomeUnknown`, with the
- * refusal as its `cause`, if an earlier attempt may exist. `NotLeader` stays, because it tells
- * where to send the command.
+ * refusal as its `cause`, if an earlier attempt may exist. `NotLeader` is returned unchanged,
+ * because it tells the client where to send the command.
  */
 export const judge = <E extends { readonly _tag: string }>(
   parts: Parts,

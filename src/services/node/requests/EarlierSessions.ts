@@ -19,7 +19,10 @@ export interface Parts {
   readonly state: () => NodeState
 }
 
-/** Wraps `requests` so that they refuse those commands. All other requests pass unchanged. */
+/**
+ * Wraps `requests` so that they refuse the commands of sessions from an earlier timeline. All other
+ * requests pass unchanged.
+ */
 export const refuse = (requests: InnerRequests, { firstSession, state, timeline }: Parts): InnerRequests => {
   const isOver = ({ sequenced }: { readonly sequenced: Sequenced | undefined }): boolean =>
     sequenced !== undefined && sequenced.session < firstSession() && isLeader(state())

@@ -46,7 +46,10 @@ const pollMs = 60
 const bytesPerMs = 2000
 const longerMsMax = 500
 
-/** How long an answer that is not in the log is kept for the client's next poll. */
+/**
+ * How long an answer is kept for the client's next poll, if its command ended without a log entry.
+ * The session can't repeat such an answer.
+ */
 const keptMs = 10_000
 
 /**
@@ -64,7 +67,7 @@ interface Running {
    * client polls.
    */
   waitMs: number
-  /** When the first of the waiting callers arrived, or when the answer was kept. */
+  /** The time at which the first of `callers` arrived, or at which `kept` was set. */
   sinceMs: number
   /** An answer that waits for the next poll, and the function that frees its memory. */
   kept?: { readonly answer: Uint8Array; readonly forget: () => void }

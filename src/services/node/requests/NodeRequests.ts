@@ -86,15 +86,15 @@ export interface NodeRequests {
   ) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
   /**
    * Replicates several commands in this order, as one batch of the log if there is room. Each has
-   * its own answer. The effect resolves when the last answer is known. One message of a client
-   * becomes one event of the core and needs one fiber.
+   * its own answer. The effect resolves when the last answer is known. This is cheaper than
+   * separate calls, because the whole batch needs only one fiber and one step of the Raft core.
    *
    * A refusal, such as `Overloaded`, concerns only this attempt. The caller has to remember whether
    * an earlier one had an unknown outcome.
    *
-   * With `sharesMemory`, the log may keep the memory of the commands, which must never change
-   * again, and answers may be views on memory that others use too. That is faster for commands that
-   * arrived in one message.
+   * With `sharesMemory`, the log may keep the commands without copying them, so the caller must
+   * never change their bytes again, and answers may be views on memory that others use too. That is
+   * faster for commands that arrived in one message.
    */
   readonly proposeAll: (
     commands: ReadonlyArray<Asked>,
@@ -112,10 +112,11 @@ export interface NodeRequests {
     options?: { readonly consistency?: Consistency }
   ) => Effect.Effect<Uint8Array, ReadError>
   /**
-   * Answers several queries, all confirmed together. Each has its own answer. The effect resolves
-   * when the last answer is known. The answer that makes the total exceed `bytesMax` is the last
-   * one kept: the others fail with `Cut`. With `sharesMemory`, answers may be views on memory that
-   * others use too. That is faster if you copy them at once anyway, for example into a message.
+   * Answers several queries, with one confirmation of the leadership for all of them. Each has its
+   * own answer. The effect resolves when the last answer is known. Once the answers total more than
+   * `bytesMax`, the remaining queries fail with `Cut`. The answer that crosses the limit is still
+   * returned. With `sharesMemory`, answers may be views on memory that others use too. That is
+   * faster if you copy them at once anyway, for example into a message.
    */
   readonly readAll: (
     queries: ReadonlyArray<Uint8Array>,
@@ -131,10 +132,10 @@ export interface NodeRequests {
     options?: { readonly minIndex?: LogIndex }
   ) => Effect.Effect<StaleAnswer, StaleReadError>
   /**
-   * Makes all of `changes` to the membership at once, by joint consensus if more than one voter
-   * moves (paper §6, thesis §4). Resolves once the new configuration is committed. Only the leader
-   * takes it. A change that is already in force succeeds. A server that is added is a learner at
-   * first; one that `becomes` a voter is promoted later, when it has caught up.
+   * Makes all of `changes` to the membership at once, by joint consensus if more than one voter is
+   * added or removed (paper §6, thesis §4). Resolves once the new configuration is committed. Only
+   * the leader takes it. A change that is already in force succeeds. A server that is added is a
+   * learner at first; one that `becomes` a voter is promoted later, when it has caught up.
    *
    * ```ts
    * import type { RaftNode } from "titan-raft"
@@ -151,10 +152,12 @@ export interface NodeRequests {
   readonly previewReconfigure: (changes: ReadonlyArray<Change>) => Effect.Effect<Configuration, ChangeError>
   /**
    * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
-   * this server has stepped down for it. Until then this server takes no commands. It gives up
-   * after an election timeout. First, SQL transactions finish and large databases are checked, for
-   * up to 3 seconds, while commands go on. Afterwards, `leaderPriority` is ignored for ten minutes,
-   * so that it can't undo the transfer. That ends early if this server stops or the leader changes
+   * this server has stepped down in favor of that voter. First, SQL transactions finish and large
+   * databases are checked, for up to 3 seconds, while commands go on. During the transfer itself,
+   * this server takes no commands, and it gives up after an election timeout.
+   *
+   * After the transfer, the option `leaderPriority` is ignored for ten minutes, so that it can't
+   * move the leadership back. That period ends early if this server stops or the leader changes
    * again.
    */
   readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
@@ -166,8 +169,9 @@ export interface NodeRequests {
 }
 
 /**
- * The requests as the node uses them internally. A caller may pass the `head` of a request's
- * envelope as a separate argument (`Envelope.takeApart`). The answer is then not copied.
+ * The requests as the node uses them internally. A typed client puts a header that names its
+ * schemas before each request (`Envelope.ts`). A caller in the same process may pass that header
+ * separately, as `head`. The answer is then not copied.
  */
 export interface InnerRequests extends NodeRequests {
   readonly propose: (command: Uint8Array, head?: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
@@ -192,7 +196,10 @@ export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "
  */
 export type Entrance = NodeRequests
 
-/** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
+/**
+ * The parts of a node that its request methods use. A request waits in `NodeBase.requests` until
+ * the apply loop, the core or its deadline ends it.
+ */
 export interface Parts extends NodeBase {
   readonly turns: TurnLoop.TurnLoop
   readonly ownEntries: OwnEntries

@@ -96,7 +96,8 @@ export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "re
         const refuse = () => Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
         if (NodeState.hasDiverged(state())) return refuse()
         return readAt(query, index).pipe(
-          // A comparison may have found this server diverged while the read waited for its index.
+          // Check again, because while the read waited for its index, this server may have learned
+          // that its state differs from that of the other servers.
           Effect.flatMap(({ answer, appliedIndex }) =>
             NodeState.hasDiverged(state()) ? refuse() : Effect.succeed({
               answer: Reads.own(answer),

@@ -3,10 +3,11 @@
  * ids are log indices, so they are easy to guess.
  *
  * The entry that opens a session names its owner, and the owner never changes. So a command may go
- * to the log once this server has applied that entry, and the owner is the caller. Any other
- * command goes to the log in a session that never exists. It then ends exactly like a command of an
- * expired session, even if the named session is opened a moment later. The leader doesn't refuse
- * such a command without the log, because a newer leader may have opened the session.
+ * to the log once this server has applied that entry, provided that the caller is the owner. Any
+ * other command goes to the log with its session id replaced by one that never exists. It then ends
+ * exactly like a command of an expired session, even if the named session is opened a moment later.
+ * The leader doesn't refuse such a command without the log, because a newer leader may have opened
+ * the session.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -83,9 +84,9 @@ const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession
 })
 
 /**
- * Returns the error for opening an owned session while some members prevent the feature level for
- * owners. Returns `undefined` if the level is about to rise, because the core then refuses the
- * session, and the client tries again.
+ * Returns the error for opening an owned session while some members keep the cluster from reaching
+ * the feature level that owned sessions need. Returns `undefined` if the level is about to rise,
+ * because the core then refuses the session, and the client tries again.
  */
 const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   const state = turns.state()

@@ -33,7 +33,7 @@ const failedPauseMs = 5000
 
 /**
  * Saves a snapshot, and turns a defect of `content` into a typed error. The storage remains usable
- * after it.
+ * after such a failure.
  */
 const saving = (save: Storage["Service"]["saveSnapshot"]) =>
 (
@@ -166,9 +166,10 @@ const handleFailure =
   }
 
 /**
- * Copies the state, and finds the configuration that was in force at its last entry. Returns
- * `undefined` if a later snapshot from the leader has replaced the log, because that configuration
- * is then unknown. It still reads the copy to its end, which the state machine relies on.
+ * Copies the state for a snapshot, and finds the configuration that was in force at its last entry.
+ * Returns `undefined` if a later snapshot from the leader has replaced the log, because that
+ * configuration is then unknown. Even then it reads the copy to its end, because the copy's memory
+ * is released only after that.
  */
 const capture = Effect.fnUntraced(function*({ applier, state }: Parts, released: Latch.Latch) {
   const { content, last, level } = yield* applier.capture
@@ -182,8 +183,9 @@ const capture = Effect.fnUntraced(function*({ applier, state }: Parts, released:
 })
 
 /**
- * Writes the first snapshot of a new cluster, or of one that `titan recover` has made. It ends at
- * `last`, where the log is to continue. The core then decides whether to install it.
+ * Writes the first snapshot of a new cluster, or of one that `titan recover` has made. The log of
+ * such a cluster skips ahead to a later index (`domain/Bootstrap.ts`). The snapshot ends at `last`,
+ * and the log continues from there. The core then decides whether to install the snapshot.
  */
 const prepare = Effect.fnUntraced(function*({ applier, offer, state, storage }: Parts, last: EntryId) {
   const renumbering = Bootstrap.findRenumbering(state())

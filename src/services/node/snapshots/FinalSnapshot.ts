@@ -32,9 +32,10 @@ export const Deadline = Context.Reference<Effect.Effect<void>>("titan/StopDeadli
 })
 
 /**
- * Returns true if a starting server should delete the log entries that its snapshot covers, which a
- * stopping server never does. With an archive (`isLogCopied`), they may not be uploaded yet. They
- * then stay until the next snapshot, unless the log is half full.
+ * Returns true if a starting server should delete the log entries that its snapshot covers. A
+ * server leaves those entries behind when it takes its final snapshot. If the log is uploaded to an
+ * archive (`isLogCopied`), they may not be uploaded yet. They then stay until the next snapshot,
+ * unless the log is half full.
  */
 export const compactsAtStart = ({ log, settings, snapshot }: NodeState, isLogCopied: boolean): boolean =>
   snapshot.last.index > log.prev.index

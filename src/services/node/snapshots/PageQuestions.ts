@@ -30,8 +30,8 @@ export const questions = PeerNotes.topic("pages?", Question)
 /**
  * `has` holds a byte for each key of the question, which is 1 if the follower has that page
  * (`PageStorage.claim`). `?Later` tells the leader to ask again. A storage that keeps only whole
- * snapshots answers `?Never`. These two begin with a question mark so that they are not valid
- * Base64.
+ * snapshots answers `?Never`. These two strings begin with a question mark so that they are not
+ * valid Base64.
  */
 const Answer = Schema.Struct({
   ...header,

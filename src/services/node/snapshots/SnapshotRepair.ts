@@ -10,8 +10,8 @@ import type { Compactor } from "./Compactor.ts"
 
 /**
  * The pause between two attempts to take the new snapshot. Attempts can fail for a while after a
- * start. A machine with files of its own may then hold entries that the node hasn't applied again
- * yet, and takes no snapshot until the node has caught up with them.
+ * restart. A machine with files of its own, such as a database, may then be ahead of the node,
+ * which has yet to apply the log again. No snapshot can be taken until the node has caught up.
  */
 const pauseMs = 5000
 

@@ -65,8 +65,8 @@ interface Transfer {
 }
 
 /**
- * Returns whether this snapshot is useless to a follower: there is a later one, and the log entries
- * after this one are compacted.
+ * Returns true if the snapshot that ends at `index` is useless to a follower: there is a later
+ * snapshot, and the log no longer has the entries right after `index`.
  */
 const isOutdated = ({ log, snapshot }: NodeState, index: LogIndex): boolean =>
   snapshot.last.index > index && log.prev.index > index
@@ -105,8 +105,8 @@ const sentShareMin = 1 / 16
 /**
  * Returns true if the transfer of an outdated snapshot should be abandoned for the latest one,
  * because the old pages take disk space on the leader. The follower keeps the pages that it has
- * received. Each abandoned difference must be smaller than the previous one, so that a transfer
- * finishes eventually.
+ * received. A file is abandoned only if it is smaller than the one that was abandoned before it, so
+ * that a transfer finishes eventually.
  */
 const isSuperseded = (state: NodeState, transfer: Transfer, { replaceable, snapshot }: File, offset: number): boolean =>
   replaceable !== undefined && replaceable.from <= offset && offset < replaceable.to &&
@@ -247,7 +247,7 @@ const chooseFile = Effect.fnUntraced(
   }
 )
 
-/** Sends the latest file once, starting where the follower is. */
+/** Makes one attempt to send the latest snapshot, from the offset that the follower has reached. */
 const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
   // A diverged leader sends no snapshot. The follower would get the wrong state, which could then
   // outvote the right one.
@@ -275,7 +275,7 @@ const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer)
 
 const damagedPauses = 5
 
-/** Sends files for as long as the core's progress for the follower is `Snapshot`. */
+/** Sends files for as long as the core wants the follower to get a snapshot. */
 const serve = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, isDone: () => boolean) {
   while (!isDone()) {
     const outcome = yield* Effect.scoped(sendLatest(parts, transfer))

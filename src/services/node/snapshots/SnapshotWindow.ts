@@ -5,8 +5,9 @@
  * The receiver takes pieces only in order, and answers each with the offset that it expects next.
  * After a lost piece, its answers repeat an offset, and the sender goes back there.
  *
- * Heartbeats travel on the same connection. So the window grows only while pieces arrive about as
- * fast as a single one did, which keeps the queue on a slow link below `queueMs`.
+ * Heartbeats travel on the same connection. So the *window*, the number of pieces in flight, grows
+ * only while pieces are acknowledged about as fast as the fastest one so far. On a slow link, that
+ * keeps the queueing delay below `queueMs`.
  */
 
 interface Piece {
@@ -38,7 +39,7 @@ export class SnapshotWindow {
   #size = 1
   /**
    * The window doubles with each round trip until a piece is late or lost. Afterwards it grows by
-   * one.
+   * one piece per round trip.
    */
   #isDoubling = true
   /** Pieces in flight, in order. */
@@ -64,7 +65,7 @@ export class SnapshotWindow {
     this.#sizeMax = Math.max(1, Math.min(piecesMax, Math.floor(bytesMax / limits.pieceBytes)))
   }
 
-  /** Everything before this has arrived. */
+  /** The offset before which the receiver has all bytes. */
   get acknowledged(): number {
     return this.#acknowledged
   }
@@ -123,8 +124,8 @@ export class SnapshotWindow {
     const arrived = this.#pieces.findLast(({ end }) => end <= offset)
     this.#pieces = this.#pieces.filter(({ end }) => end > offset)
     this.#acknowledged = offset
-    // After the sender has gone back to resend pieces, a late answer to a piece from before that
-    // may acknowledge more than `#next`. Skip the bytes that the receiver already has.
+    // After the sender has gone back to resend pieces, a late answer to an earlier piece may
+    // acknowledge more than `#next`. Skip the bytes that the receiver already has.
     this.#next = Math.max(this.#next, offset)
     this.#rewoundTo = undefined
     if (arrived !== undefined) this.#adapt(nowMs - arrived.sentMs, offset)

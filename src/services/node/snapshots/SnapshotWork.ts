@@ -18,9 +18,9 @@ export interface SnapshotWork extends Required<Pick<NodePart, "holdsCopy" | "loo
   readonly sender: SnapshotSender.SnapshotSender
   readonly receiver: SnapshotReceiver.SnapshotReceiver
   /**
-   * Returns the fields of the node's status that concern snapshots. Other parts of the node add
-   * their fields through `NodePart.report`. That hook returns a `Partial<Status>`, so the compiler
-   * would not notice if one of these fields were missing.
+   * Returns the fields of the node's status that concern snapshots. This is separate from
+   * `NodePart.report`, through which other parts add their fields. That hook returns a
+   * `Partial<Status>`, so with it the compiler would not notice a missing required field.
    */
   readonly status: () => Pick<
     Status,

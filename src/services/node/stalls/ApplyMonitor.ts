@@ -1,15 +1,16 @@
 /**
  * Measures how long the state machine takes for one piece of work (rule L9): a batch of commands, a
- * query, or a copy of its state. Each blocks the apply loop. A leader must step down if such work
- * never ends, as it does for a stalled disk, but not if its state machine is merely slow.
+ * query, or a copy of its state. Each blocks the apply loop. If such work never ends, a leader must
+ * step down, just as it would for a stalled disk. But it must not step down if its state machine is
+ * merely slow.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { Stall } from "../../status/NodeStatus.ts"
 
 /**
- * Work that takes this long always counts as stalled, however long earlier work took, in
- * milliseconds.
+ * Slow earlier work raises the time after which work counts as stalled (see `stall`), but to at
+ * most this many milliseconds.
  */
 const patienceMsMax = 30_000
 
@@ -82,8 +83,8 @@ export class ApplyMonitor {
 
   /**
    * Returns the current work if it has stalled, which means that it takes longer than `stallMs` and
-   * twice as long as any work before. So a slow state machine causes an election or two at first,
-   * and none later.
+   * twice as long as any work before. The limit thus adapts: a state machine that is merely slow
+   * makes a leader step down once or twice at first, and then no more.
    */
   stall(nowMs: number, stallMs: number): Stall | undefined {
     const ms = nowMs - this.#sinceMs

@@ -1,11 +1,13 @@
 /**
  * Computes the *grace*, the extra time that a server adds to its timeouts
- * (`domain/AdaptiveTimeouts.ts`), from the delays that it observes. It watches its own timer, the
- * heartbeats of its leader, and as leader the answers of a majority.
+ * (`domain/AdaptiveTimeouts.ts`), from the delays that it observes. A server watches how late its
+ * own timer fires. A follower also watches the gaps between the leader's heartbeats, and a leader
+ * the gaps between the answers of a majority.
  *
  * Grace rises at once and falls slowly, because the delays of a busy host come in bursts, and the
- * longest are many times as long as the usual ones. After a pause that could have caused an
- * election, the grace stays high enough for another such pause for a while, without falling.
+ * longest are many times as long as the usual ones. A *pause* is a delay that is long enough to
+ * cause an election. After a pause, the grace doesn't fall for a while, so that it covers another
+ * one of that length.
  */
 import type { Event } from "../../../domain/Event.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
@@ -51,8 +53,9 @@ export class DelayMonitor {
   readonly #plannedMs: (nowMs: number) => number
 
   /**
-   * `plannedMs` returns the grace for a pause that the servers expect. Unlike the grace for
-   * observed delays, it is not limited by `electionGraceMsMax`.
+   * `plannedMs` returns the grace for a pause that the servers expect, as when they convert a
+   * machine's state to a new version. Unlike the grace for observed delays, it is not limited by
+   * `electionGraceMsMax`.
    */
   constructor(settings: Required<Settings>, plannedMs: (nowMs: number) => number = () => 0) {
     this.#plannedMs = plannedMs
@@ -103,8 +106,9 @@ export class DelayMonitor {
   #notePause(pauseMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
     if (pauseMs + heartbeatIntervalMs < electionTimeoutMsMin) return
-    // Compute the grace with which even the shortest election timeout outlasts such a pause. That
-    // timeout gets only a proportional share of the grace (`domain/AdaptiveTimeouts.ts`).
+    // Compute the grace with which even the shortest election timeout outlasts such a pause. The
+    // longest timeout gets the whole grace, and shorter ones only a proportional share
+    // (`domain/AdaptiveTimeouts.ts`).
     const timeouts = (pauseMargin * pauseMs + heartbeatIntervalMs) / electionTimeoutMsMin
     const neededMs = Math.min(electionGraceMsMax, (timeouts - 1) * electionTimeoutMsMax)
     const keptMs = this.#bridgeMs(nowMs)

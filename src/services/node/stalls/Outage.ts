@@ -23,8 +23,9 @@ export const findOutage = (
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (NodeState.hasDiverged(state)) return divergedText
   if (isDiskHung && state.commitIndex > state.lastApplied) return "the disk of this server hangs"
-  // Report no outage for an empty server whose cluster has not begun. That requires term 0: an
-  // empty server that knows a term may have been removed before it got its first entry.
+  // Report no outage for an empty server whose cluster has not begun. Only a server in term 0 can
+  // assume that. An empty server that knows a term may have been removed from the cluster before it
+  // got its first entry.
   if (isEmpty(state) && state.term === 0 && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }

@@ -69,9 +69,9 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
  * disagree on which commands are valid.
  *
  * A difference alone doesn't show which side was edited. A peer with an edited program may have
- * started unchecked, because it reached no other server. It must not keep servers with the correct
- * program from starting. So this server refuses only if a majority runs the other schema, or its
- * own log was written with another one.
+ * started unchecked, because it reached no other server. That peer must not keep servers with the
+ * correct program from starting. So this server refuses only if a majority runs the other schema,
+ * or its own log was written with another one.
  */
 const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const compared = yield* comparePeers(base, hosted, untilMs)
@@ -94,9 +94,9 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
 })
 
 /**
- * Refuses a program with a new version that lacks `isKnown`, while peers run the old one. `isKnown`
- * says which of the new commands the old version understands. Without it, all of them would fail
- * until the last server is upgraded.
+ * Refuses a program with a new version of a machine that lacks the option `isKnown`, while peers
+ * run the old version. `isKnown` says which of the new version's commands the old version
+ * understands. Without it, all those commands would fail until the last server is upgraded.
  */
 const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number) {
   const { id, machine, state, transport } = base

@@ -67,8 +67,9 @@ export class MemberTrial {
   }
 
   /**
-   * Records the leader's request to prepare, try or end a conversion. `observe` answers it only
-   * after the next turn of the node's loop, when the election timeouts have been lengthened.
+   * Records the leader's request to prepare, try or end a conversion. A conversion may block a
+   * server, so servers lengthen their election timeouts first (`graceMs`). `observe` answers only
+   * after the next turn of the node's loop, when that has happened.
    */
   onQuestion(leader: NodeId, question: Question): void {
     const known = this.#asked?.question
@@ -113,8 +114,8 @@ export class MemberTrial {
   }
 
   #convert(asked: Asked): Effect.Effect<void> {
-    // Delay the conversion, which blocks the process, so that the leader's questions are sent
-    // first. All members then convert at the same time.
+    // Delay the conversion, which blocks the process, so that a leader first sends its requests to
+    // the other members. All members then convert at the same time.
     return Effect.map(Effect.delay(this.#tryIfRoom(), 1), (result) => {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }

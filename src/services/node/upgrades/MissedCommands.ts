@@ -29,8 +29,9 @@ const testOf = (hosted: Hosted, declared: SchemaLayout | undefined): ((bytes: Ui
   const version = versions?.running() ?? 1
   const format = versions?.formatOf(version)
   if (format === undefined || declared === undefined || covers(format.command, declared)) return undefined
-  // If this program wraps `apply` or has changed a type, the leader doesn't refuse the commands
-  // that it can't read. More of them would follow any snapshot, so asking for one would not help.
+  // Don't look for unreadable commands if this program wraps the machine's `apply`, or has changed
+  // a type. The leader then keeps accepting commands that this server can't read. More of them
+  // would follow any snapshot, so asking for a snapshot would not help.
   if (isWrapped(hosted) || between(declared, format.command, "command").misread !== undefined) return undefined
   return (bytes) => {
     const command = hosted.commandIn(bytes)

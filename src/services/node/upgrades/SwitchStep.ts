@@ -6,10 +6,11 @@
  *            └──────────┴─────────┴────→ Failed → Preparing
  * ```
  *
- * Applying the entry of a switch must never fail. If the conversion could throw there, a program
- * with a corrected conversion would later replay the same entry with another outcome. So every
- * member first tries the conversion on the same state, which is called a *trial*. The machine's
- * commands wait from then until the entry is applied.
+ * A switch is a log entry at which every server converts the machine's state to the new version.
+ * Applying that entry must never fail. If the conversion could throw there, a program with a
+ * corrected conversion would later replay the same entry with another outcome. So every member
+ * first tries the conversion on the same state, which is called a *trial*. The machine's commands
+ * wait from the trial until the entry is applied.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -28,8 +29,8 @@ export interface Trial {
    */
   readonly _tag: "Preparing" | "Draining" | "Trying" | "Switching"
   /**
-   * The start of this trial. It also tells this trial's answers from those of earlier trials in the
-   * same term.
+   * The start of this trial. It also serves as an id, which distinguishes this trial's answers from
+   * those of earlier trials in the same term.
    */
   readonly beganMs: number
   readonly patienceMs: number
@@ -53,7 +54,10 @@ export const idle: Phase = { _tag: "Idle" }
 
 export interface Facts {
   readonly nowMs: number
-  /** True if all members are connected and have the next version, and none has `holdUpgrades`. */
+  /**
+   * True if all members are connected and have the next version, and none has the option
+   * `holdUpgrades`.
+   */
   readonly isPossible: boolean
   readonly members: ReadonlyArray<NodeId>
   readonly lastIndex: LogIndex

@@ -31,7 +31,7 @@ export interface Parts extends MemberParts {
  */
 const absenceMsMax = 2000
 
-/** The facts that hold for one term and one version of the machine. */
+/** The coordinator's state. It is reset when the term or the machine's running version changes. */
 interface Round {
   readonly term: number
   readonly version: number
@@ -43,9 +43,9 @@ interface Round {
   isAppended?: boolean
   askedMs?: number
   /**
-   * The number of consumers that had been dropped before the latest trial of the conversion. A
-   * consumer's waiting events can make a trial fail, so the leader tries again at once when this
-   * number rises.
+   * The number of event consumers that operators had dropped before the latest trial of the
+   * conversion. A consumer's waiting events can make a trial fail, so the leader tries again at
+   * once when this number rises.
    */
   drops?: number
 }
@@ -122,8 +122,9 @@ export class UpgradeCoordinator implements Source {
   }
 
   /**
-   * Returns true if this server is the only member and has yet to switch. It switches before it
-   * answers requests, so that its program only ever sees the new version.
+   * Returns true if this server is the only member and has yet to switch the machine to its newest
+   * version. It switches before it answers requests, so that its program only ever sees the new
+   * version.
    */
   #switchesAlone(state: NodeState): boolean {
     return !this.#isCurrent && this.#round.phase._tag !== "Failed" && listPeers(state).length === 0

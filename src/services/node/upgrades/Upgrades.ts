@@ -69,7 +69,10 @@ export class Upgrades implements NodePart {
     for (const { waiters } of this.#readGates) waiters.observe()
   }
 
-  /** Returns the time that this server adds to its timeouts because of a conversion. */
+  /**
+   * Returns the time that this server adds to its timeouts, because converting a machine's state to
+   * its next version may block servers.
+   */
   readonly graceMs = (nowMs: number): number =>
     this.#coordinators.reduce((sum, { member }) => sum + member.graceMs(nowMs), 0)
 

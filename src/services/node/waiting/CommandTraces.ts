@@ -10,7 +10,8 @@
  * ```
  *
  * The spans are derived from the events and commands of the core, so the node's loops need no
- * tracing code. Without `Tracing` or `ProgramTracer`, nothing is traced.
+ * tracing code. Nothing is traced unless the program turns on `Tracing` or provides a
+ * `ProgramTracer` (`ServerSpans.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -29,8 +30,8 @@ import { childOf, serverTracer, Tracing } from "../../observation/ServerSpans.ts
 import { toError } from "./PendingRequests.ts"
 
 /**
- * The most commands that are traced at a time; further ones have no spans. Each traced command adds
- * work to every event.
+ * The most commands that are traced at a time; further ones have no spans. There is a limit because
+ * each traced command adds work to every event of the core.
  */
 const tracedMax = 100
 
