@@ -1,8 +1,8 @@
 /**
- * Copies short byte arrays side by side into larger ones, called *slabs*. An array of its own costs
- * some 200 bytes of bookkeeping outside of the heap, and a log full of them stalls the garbage
- * collector. A slab lives as long as any copy in it, so use it for data that is kept and dropped
- * together, such as log entries.
+ * Copies short byte arrays side by side into larger ones, called *slabs*. Each separately allocated
+ * array costs some 200 bytes of bookkeeping outside of the heap, and a log full of such arrays
+ * stalls the garbage collector. A slab lives as long as any copy in it, so use this module for data
+ * that is kept and dropped together, such as log entries.
  */
 const slabBytes = 1 << 16
 

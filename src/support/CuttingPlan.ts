@@ -4,8 +4,8 @@
  */
 
 /**
- * The next part of the stream. With `isWhole`, the generator receives the part's bytes in one
- * piece, and may read them until it yields the next part.
+ * The next part of the stream, which is `bytes` long. If `isWhole` is true, the generator's `yield`
+ * returns the part's bytes as one array, which is valid until the generator yields the next part.
  */
 export interface Part<Kind> {
   readonly kind: Kind

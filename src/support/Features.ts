@@ -22,8 +22,9 @@ export const firstLevel = {
   // Users' state machines
 
   /**
-   * A plain machine changes its state through a draft. From this level on, drafts no longer have
-   * the bugs of the legacy ones, which `JsonDraft.make` lists.
+   * A machine that is written as a plain object changes its state through a draft, a proxy that
+   * records the writes. From this level on, drafts don't have the bugs of the legacy drafts, which
+   * `JsonDraft.make` lists.
    */
   strictDrafts: 3,
   /**
@@ -46,11 +47,14 @@ export const firstLevel = {
   /** A machine stores the positions of its consumers (`ConsumerEntries.ts`). */
   consumers: 8,
   /**
-   * Servers apply every command that the leader has accepted, even if their own checks would refuse
-   * it (`LeaderTrust.ts`).
+   * Servers apply every command that the leader has accepted, even if the filters in their own
+   * schemas would refuse it (`LeaderTrust.ts`).
    */
   leaderChecks: 9,
-  /** Events have ids (`EventIds.ts`), and a consumer's position can lie within an entry. */
+  /**
+   * Events have ids (`EventIds.ts`), and a consumer's position can lie between two events of the
+   * same log entry.
+   */
   eventPositions: 9,
   /** The log records how a machine computes its idempotency keys (`KeyRecords.ts`). */
   keyRecords: 9,
@@ -119,17 +123,18 @@ export const firstLevel = {
   steps: 4,
   schedules: 4,
   /**
-   * A job can get several messages with the same name, and its Nth wait reads the Nth one. A
-   * message that comes too late is refused (`MessageRules.ts`).
+   * A job can get several messages with the same name, and its Nth wait for that name reads the Nth
+   * message. A message that comes too late is refused (`MessageRules.ts`).
    */
   messageQueues: 5,
   /**
    * A job that has resumed from a suspension is marked (`hasWaited`). Workers of older releases get
-   * no job whose history they would misread.
+   * no job whose history, the record of its steps, they would misread.
    */
   histories: 5,
   /**
-   * Servers mark and delay a job whose handler's calls don't match its history (`StuckRules.ts`).
+   * Servers mark and delay a job whose handler makes other calls than it recorded in earlier runs
+   * (`StuckRules.ts`).
    */
   stuckJobs: 6,
 
@@ -144,23 +149,23 @@ export const firstLevel = {
   debounceOrder: 5,
 
   /**
-   * In a group of jobs with a limit, a job that has got its turn but hasn't begun can lose that
-   * turn, for example to a more urgent job.
+   * A group of jobs with a concurrency limit has that many *turns*, and a job needs one to run. A
+   * job that has a turn but hasn't begun can lose it, for example to a more urgent job.
    */
   revocableTurns: 4,
-  /** A worker's limit for groups replaces the limits that the jobs set for their groups. */
+  /** The `groupLimit` of a queue's workers overrides the limits that jobs set for their groups. */
   workerGroupLimits: 4,
   groupRates: 4,
   totalConcurrency: 4,
   /**
-   * Servers read only a limited number of a queue's stored rate limits at once. They also look up
-   * the limits that are in use, so that many unused ones can't hide them.
+   * Servers find the rate limits that are in use, even if a queue has stored many unused ones.
+   * Below this level, servers read only a fixed number of stored limits, and can miss the others.
    */
   allRateLimits: 4,
 
   /**
-   * The command that ends a child job also updates its flow. So the child's record need not be kept
-   * until a later command does that.
+   * The command that ends a child job also updates its flow, the tree of jobs to which the child
+   * belongs. So the child's record need not be kept until a later command does that.
    */
   followAtOnce: 4,
   /** A parent can fail with a child, or continue without it. */
@@ -189,7 +194,8 @@ export const levelMax: number = Math.max(...Object.values(firstLevel))
 
 /**
  * Returns true if a feature applies at the given level. A missing level counts as 0, at which no
- * feature applies. The level is missing when a client's transaction does the writes (`Writer`).
+ * feature applies. The level is missing when a client, and not a server, builds the writes that
+ * move a job (`Writer` in `JobMoves.ts`).
  */
 export const hasFeature = ({ level = 0 }: { readonly level?: number }, feature: Feature): boolean =>
   level >= firstLevel[feature]

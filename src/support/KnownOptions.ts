@@ -15,7 +15,7 @@ export type Names<O> = { readonly [Name in keyof O]-?: true }
 const inWords = (names: ReadonlyArray<string>): string =>
   names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`
 
-/** Returns the name without differences in case and punctuation: `if-revision` is `ifRevision`. */
+/** Normalizes case and punctuation, so that `if-revision` and `ifRevision` give the same text. */
 const plain = (name: string): string => name.replaceAll(/[^\p{L}\p{N}]/gu, "").toLowerCase()
 
 /**
@@ -54,8 +54,8 @@ export const nearest = (given: string, names: ReadonlyArray<string>): string | u
 }
 
 /**
- * If there are more options than this, and the error message can suggest a similar name, it doesn't
- * list them. A long list would hide the one that the caller wants.
+ * If a function has more options than this, the error message suggests a similar name, if there is
+ * one, instead of listing all options. A long list would hide the one that the caller wants.
  */
 const listedMax = 20
 

@@ -22,7 +22,7 @@ const slotsKept = 4096
 export class NumberedMap<V extends {}> {
   /** A ring buffer. Slots outside of the window are empty. */
   #slots: Array<V | undefined> = Array.from({ length: slotsMin }, () => undefined)
-  /** The slot of `#from`. */
+  /** The index in `#slots` of the window's first key, `#from`. */
   #head = 0
   /** The window has the keys from `#from` on, up to but not including `#from + #span`. */
   #from = 0

@@ -105,7 +105,10 @@ const serversOf = (cluster: TestCluster.TestCluster, time: ProgramTime, run: Run
   }
 }
 
-/** Connects a simulated program: a client that the test can kill. `services` are the cluster's. */
+/**
+ * Returns a client that stands for one program under test. Its `kill` simulates a crash of that
+ * program. `services` are the services of the test cluster.
+ */
 const connect = <C extends Client>(
   services: Context.Context<RaftClient>,
   time: ProgramTime,

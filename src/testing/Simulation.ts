@@ -47,7 +47,8 @@ export interface Failure {
   readonly property: string
   readonly detail: string
   /**
-   * The numbers of the seed's faults and operator actions that are needed to reproduce the failure.
+   * The faults and operator actions that are needed to reproduce the failure, each identified by
+   * its number in the seed's plan.
    */
   readonly keep: ReadonlyArray<number>
   readonly report: Run.Report
@@ -390,8 +391,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
 }
 
 /**
- * Runs clusters of your state machine under faults, one seed after another. It may also be a plain
- * object, as `titan-raft/promise` takes it.
+ * Runs clusters of your state machine under faults, one seed after another. The machine may also be
+ * a plain object, in the form that `titan-raft/promise` takes.
  *
  * **Details**
  *
@@ -400,7 +401,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
  *
  * The expected answers come from your own `apply`. To find a wrong `apply`, state your rules in the
  * workload's `invariant`. For a `Machine`, `command` and `query` default to random values of its
- * schemas, and a warning names the commands that never succeeded. Other machines need both.
+ * schemas, and a warning names the commands that never succeeded. For other machines, the workload
+ * must have both `command` and `query`.
  *
  * Further warnings name the mistakes that don't stop a server, such as events without a schema.
  *
@@ -468,9 +470,9 @@ export const check = <
       { ...workload, machine } as DeploymentWorkload.Changed
     )
     // The run that tests a rolling deployment has no simulated operator, who could remove the last
-    // server with the previous program and so make the rollback impossible. The run also has no
-    // `SessionClient`, which expects a log entry for each answer. `RaftClient` still uses its own
-    // sessions.
+    // server with the previous program and so make the rollback impossible. The run also leaves out
+    // `SessionClient`, a simulated client that expects a log entry for each answer. `RaftClient`
+    // still uses its own sessions.
     const deploying = { ...overrides, operator: false, sessions: false }
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
@@ -504,16 +506,16 @@ export const check = <
  *
  * **Details**
  *
- * Programs are killed, also just before and after their writes. They are stopped, paused and cut
- * off, and so are the servers. Some faults aim at a program that holds a lock or a job, or has just
- * read or written. Fails at the first seed that breaks a rule. The error message names the rule,
- * tells who did what, and gives the call that runs only this seed.
+ * The simulation kills programs, sometimes just before or after their writes. It also stops, pauses
+ * and disconnects programs and servers. Some faults aim at a program that holds a lock or a job, or
+ * has just read or written. The check fails at the first seed that breaks a rule. The error message
+ * names the rule, tells who did what, and gives the call that runs only this seed.
  *
  * **Gotchas**
  *
  * Simulated time stands still while a program waits for a promise or for real input or output. So
- * a promise must not wait for the cluster. A run repeats only if the service takes its time and its
- * random numbers from Effect.
+ * a promise must not wait for the cluster. A seed reproduces its run only if the service uses
+ * Effect's `Clock` and `Random` for the time and for random numbers.
  *
  * **Example** (No acknowledged job is lost)
  *

@@ -1,7 +1,7 @@
 /**
- * Runs a whole cluster of your state machine in memory and checks it all the time: `checkState` and
- * `checkStep` check every step of every node, and the properties of the paper's Figure 3 are
- * checked across all nodes.
+ * Runs a whole cluster of your state machine in memory, and checks it continuously. Every step of
+ * every node is checked against the invariants of the Raft core (`checkState` and `checkStep`). The
+ * safety properties of the Raft paper's Figure 3 are checked across all nodes.
  *
  * @since 0.1.0
  */
@@ -61,7 +61,7 @@ export const make = (options: Options): Effect.Effect<TestCluster, never, Scope.
   ClusterAssembly.make(options, Program.make)
 
 /**
- * Provides a cluster, its clients, and a `TestClock` with which calls return by themselves.
+ * Provides a cluster, its clients, and a `TestClock` that advances by itself while a call waits.
  *
  * **Details**
  *

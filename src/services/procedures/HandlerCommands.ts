@@ -1,6 +1,7 @@
 /**
- * Lets a consumer's handler send commands even when too many events are waiting for a consumer, and
- * the leader therefore refuses the machine's other commands.
+ * A *consumer* handles the events of a state machine. While too many events are waiting for a
+ * consumer, the leader refuses the machine's commands. This module flags the commands that a
+ * consumer's own handler sends, so that the leader still accepts them.
  */
 import * as Context from "effect/Context"
 import * as Marks from "../composition/Marks.ts"

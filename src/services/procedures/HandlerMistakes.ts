@@ -93,7 +93,9 @@ type OfTransition<T, S, A, C, E, UsesTime> = [T] extends [never] ? never
 type Success<R> = R extends Result.Success<infer A, unknown> ? A : never
 type Failure<R> = R extends Result.Failure<unknown, infer E> ? E : never
 
-/** The first mistake in `R`, which the handler of `P` returns, or `never`. */
+/**
+ * The first mistake in `R`, the return type of the handler of `P`. It is `never` if `R` is correct.
+ */
 type OfOutcome<R, P extends Procedure, S, C extends Procedure, E, UsesTime> = [R] extends
   [Result.Result<unknown, unknown>]
   ? [Failure<R>] extends [P["errorSchema"]["Type"]]
@@ -122,11 +124,12 @@ export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, Use
     }
 
 /**
- * Takes the handlers of a machine. The last overload only determines the error message. Correct
- * handlers match the first one, so the last can neither slow their check nor refuse them.
+ * The type of a function that takes the handlers of a machine. The last overload only determines
+ * the error message. Correct handlers match the first overload, so the last can neither slow their
+ * type check nor refuse them.
  *
- * The first overload is repeated because TypeScript 5 prints only the last overload's error if
- * there are at least four, and otherwise the errors of all.
+ * The first overload is repeated to make four. With at least four overloads, TypeScript 5 prints
+ * only the error of the last one; with fewer, it prints the errors of all.
  */
 export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, UsesTime, Implementation> {
   <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation

@@ -32,7 +32,7 @@ export type Transition<S, A, C, E, UsesTime> =
   & (undefined extends A ? { readonly result?: A } : { readonly result: A })
   & {
     readonly state: S
-    /** Needs the machine's schema `event`. */
+    /** The events that the command emits. The machine must declare their schema as `event`. */
     readonly events?: ReadonlyArray<E> | undefined
     /** Needs `usesTime: true`. */
     readonly timers?: Applied<S, C, A>["timers"]
@@ -141,7 +141,8 @@ export const rulesOf = <S>(
 ): Rules<S> => {
   KnownOptions.check<object>(options, optionNames, "implement")
   const { roles, shrinks, ...others } = options
-  // Check the names. With a misspelt one in `roles`, the procedure would need only the usual role.
+  // Check the procedure names in `roles` and `shrinks`. If a name in `roles` were misspelt, the
+  // intended procedure would silently need only the default role.
   const tags = byTag(procedures.map(({ _tag }) => _tag))
   KnownOptions.check<object>(roles ?? {}, tags, "roles")
   KnownOptions.check<object>(byTag(shrinks ?? []), tags, "shrinks")

@@ -23,7 +23,7 @@ const adviceByReason: Readonly<Record<string, string>> = {
  * **Details**
  *
  * `cause` is Titan's original error, and `reason` is its tag. The schema leaves `cause` out,
- * because it names the servers. So an `HttpApi` can declare this error.
+ * because it names the servers. So an `HttpApi` can return this error without revealing them.
  *
  * The reason `KeyReused` says that a command with the same key and another payload has run. Other
  * errors describe only this call, so an earlier call with its key may have been applied.

@@ -13,8 +13,8 @@ import { type MachineError, wrap } from "./MachineError.ts"
 import { countedTag, type Procedure, requestOf } from "./Procedures.ts"
 
 /**
- * Returns true if the schema's `make` does more with a field than copy it: it fills in a default,
- * or builds an instance of a class from its fields.
+ * Returns true if the schema's `make` does more than copy this field: if `make` fills in a default,
+ * or builds an instance of a class.
  */
 const isConstructed = (ast: SchemaAST.AST): boolean =>
   ast.context?.constructorDefault !== undefined || (ast._tag === "Declaration" && ast.encoding !== undefined)

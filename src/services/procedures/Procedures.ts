@@ -7,7 +7,7 @@
  * ```
  *
  * Requests, replies and errors are unions even with one member, and SchemaBinary identifies members
- * by their tags. So a new procedure or tagged error, or another order, changes no existing bytes.
+ * by their tags. So adding or reordering procedures or tagged errors changes no existing bytes.
  */
 import * as PrimaryKey from "effect/PrimaryKey"
 import * as Rpc from "effect/rpc/Rpc"
@@ -67,8 +67,8 @@ export const hasKey = ({ payloadSchema }: Procedure): boolean => {
 }
 
 /**
- * Turns the class that `primaryKey` makes of a payload back into a struct. Otherwise adding a key
- * would look like a change of the schema.
+ * With the option `primaryKey`, `Rpc.make` turns the payload's struct into a class. This function
+ * turns it back into a struct. Otherwise adding a key would look like a change of the schema.
  */
 export const plain = (procedure: Procedure): Procedure => {
   if (!hasKey(procedure)) return procedure
@@ -143,8 +143,9 @@ export const marked = (procedure: Procedure, version: number | undefined): Proce
 }
 
 /**
- * The error for a check such as `isMaxProperties` that counts `_tag`. Servers can't just hide the
- * tag from checks, because they would then apply a log differently than earlier releases.
+ * Returns the error message for a payload check, such as `isMaxProperties`, that also counts the
+ * field `_tag` that Titan adds. Servers can't just hide `_tag` from checks, because they would then
+ * apply a log differently than earlier releases.
  */
 export const countedTag = (tag: string): string =>
   `a check of the payload of ${tag} would also count the field _tag, which the log adds; `

@@ -5,8 +5,8 @@ import { SubscriptionFailed } from "../errors/RaftErrors.ts"
 import * as Backoff from "../time/Backoff.ts"
 
 /**
- * The part of a subscription that is specific to what is watched. It keeps the position from one
- * connection to the next.
+ * The part of a subscription that is specific to what is watched. A cursor remembers how far the
+ * subscription has got, so that the next connection continues there.
  */
 export interface Cursor<A, E, E2> {
   /** Subscribes at the position that has been reached. */

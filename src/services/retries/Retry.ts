@@ -7,8 +7,9 @@ import * as Backoff from "../time/Backoff.ts"
 import { monotonicMs } from "../time/MonotonicClock.ts"
 
 /**
- * Returns true if a retry may succeed: after a transient error, or after a full disk, on which the
- * server frees space by itself. A full store doesn't count.
+ * Returns true if a retry may succeed: after a transient error, or after `DiskFull`, because the
+ * server frees disk space by itself. A `DiskFull` with `isStoreFull` doesn't count: it reports a
+ * limit on the stored data, and not a lack of disk space.
  */
 export const isPassing = (error: { readonly _tag: string; readonly isStoreFull?: unknown }): boolean =>
   isTransient(error) || (error._tag === "DiskFull" && error.isStoreFull !== true)
@@ -41,8 +42,8 @@ export const waitWarning = (subject: string): Warn => {
   return ({ _tag, message }) =>
     Effect.clockWith((clock) => {
       const nowMs = monotonicMs(clock)
-      // Don't warn about `NotLeader`. A client retries that error itself, but a request to a node
-      // fails with it at once, in every ordinary election.
+      // Don't warn about `NotLeader`, which is normal in every election. A client retries that
+      // error itself, so it gets here when a request was made directly to a node.
       if (_tag === "NotLeader" || nowMs - warnedMs < warnEveryMs) return Effect.void
       warnedMs = nowMs
       return Effect.logWarning(`${subject} waits until the cluster answers: ${message}`)

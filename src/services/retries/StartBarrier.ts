@@ -16,8 +16,8 @@ type Present<E> = Effect.Effect<Position, E>
 type Start = Deferred.Deferred<Position>
 
 /**
- * If a subscription's start is still unknown after this time, a caller that waits for it sends a
- * read of its own to find it.
+ * A write or a subscriber may have to wait for a subscription's start position. If the position is
+ * still unknown after this time, the waiting caller sends another read to find it.
  */
 export const patienceMs = 250
 

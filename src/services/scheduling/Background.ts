@@ -1,7 +1,7 @@
 /**
  * Runs long background work in *slices*, the stretches from one yield to the next. While commands
- * arrive, it pauses between slices. A command needs about eight turns of the servers' event loops.
- * Without the pauses, it would wait for a slice in each of those turns.
+ * arrive, the work pauses between slices. A command needs about eight turns of the servers' event
+ * loops. Without the pauses, the command would wait for a slice in each of those turns.
  */
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"

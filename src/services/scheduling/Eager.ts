@@ -24,8 +24,9 @@ export const lazy = <P extends ReadonlyArray<unknown>, A, E = never>(
 }
 
 /**
- * Returns the eager function that `lazy` has wrapped to make `service[name]`. If a program has
- * replaced that method, there is none, and the result runs the replacement in a fiber.
+ * Returns the eager function behind the method `service[name]`, which `lazy` has made. If a program
+ * has replaced that method, there is no eager function. This then returns a function that calls the
+ * replacement only when its effect runs.
  */
 export const of = <K extends string, S extends Readonly<Record<K, Operation>>>(service: S, name: K): S[K] => {
   // Call the replacement as a method of `service`, because it may use `this`.

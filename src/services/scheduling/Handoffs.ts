@@ -1,7 +1,7 @@
 /**
- * Passes work between the loops of one node without a trip through the event loop. An event from a
- * socket or the disk is then handled within one callback, from its arrival through the core's
- * `step` to the next write.
+ * Passes work between the loops of one node without a trip through the event loop. Each loop takes
+ * its work from a queue, its *mailbox*. An event from a socket or the disk is then handled within
+ * one callback, from its arrival through the Raft core's `step` to the next write.
  */
 import * as Effect from "effect/Effect"
 import type { SchedulerDispatcher } from "effect/Scheduler"
@@ -49,7 +49,8 @@ export interface Mailbox<A> {
 
 /**
  * The most loops that run one after the other before the event loop gets control. A write needs
- * four: the turn loop, the persist loop, the apply loop, and the turn loop again.
+ * four: the loop that steps the Raft core, the loop that persists entries, the loop that applies
+ * them, and the first loop again.
  */
 const handoffsMax = 6
 
@@ -58,7 +59,10 @@ const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 /** The type under which `async_hooks` reports the tasks of `inPresentContext`. */
 export const resourceType = "titan/Task"
 
-/** Binds `task` to the present async context, so that it never sees its caller's context. */
+/**
+ * Binds `task` to the current async context (`AsyncLocalStorage`), so that `task` doesn't see the
+ * context of the code that later calls it.
+ */
 export const inPresentContext = (task: Task): Task => {
   const resource = hooks && new hooks.AsyncResource(resourceType)
   return resource === undefined ? task : () => resource.runInAsyncScope(task)

@@ -14,7 +14,10 @@ type Detach = (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
 /** A value that a query yields to ask for a copy of the part of the state that it still needs. */
 export interface Copying {
   readonly copy: () => void
-  /** True if the query should take at most about 100 ms, and so needn't wait for longer ones. */
+  /**
+   * True if the query expects to take at most about 100 ms. Only a few queries can have a copy at
+   * once, and a brief query doesn't queue behind the long ones.
+   */
   readonly isBrief: boolean
 }
 
@@ -22,9 +25,9 @@ export interface Copying {
 export type Steps<T> = Generator<Copying | void, T>
 
 /**
- * Lets the node apply commands during the rest of a long query, which may then read only what
- * `take` returns. `take` is called between two batches of commands. Further commands may be applied
- * before that call.
+ * Lets the node apply commands during the rest of a long query. `take` copies the data that the
+ * query still needs, and afterwards the query may read only that copy. The node calls `take`
+ * between two batches of commands, possibly after it has applied further commands.
  */
 export function* copied<T>(take: () => T, isBrief = false): Steps<T> {
   let taken: { readonly value: T } | undefined
@@ -67,8 +70,8 @@ export const finish = <T>(steps: Steps<T>): T => {
 
 /**
  * Runs the first step at once, and returns an effect for the remaining steps, if there are any.
- * That effect lets the event loop run before each step. Queries pass the `detach` function of
- * `CurrentRead`.
+ * That effect lets the event loop run before each step. A query that uses `copied` passes the
+ * node's `detach` function, which it gets from the service `CurrentRead`.
  */
 export const begin = <T>(steps: Steps<T>, detach: Detach = Effect.sync): Effect.Effect<T> => {
   const step = steps.next()

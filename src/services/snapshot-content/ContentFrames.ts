@@ -15,9 +15,9 @@ export const framed = (bytes: Uint8Array): Uint8Array => {
 }
 
 /**
- * A frame with at most this many bytes of content is emitted as one piece: its length and a copy of
- * the content. A larger frame may hold a database page, so its length and its content stay separate
- * pieces, and a storage can recognize the page.
+ * A frame with at most this many bytes of content is emitted as one array: its length and a copy of
+ * the content. A larger frame may hold a database page. Its length and its content stay separate
+ * arrays, so that a storage that shares pages between snapshots can recognize the page.
  */
 const copiedBytesMax = 4095
 

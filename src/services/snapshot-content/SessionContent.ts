@@ -9,18 +9,18 @@
  * ```
  *
  * Format 3 has the feature level after the first byte: level u48 · index u48 of the entry that
- * raised it. Servers write it once the level is above 0, so that programs without feature levels
- * refuse it.
+ * raised the level. Servers write format 3 once the level is above 0, so that programs without
+ * feature levels refuse the snapshot.
  *
  * Format 4 is format 3 with an owner in each session, after `firstKept`: length u8 · name, ASCII.
  * The length 0 stands for no owner. Servers write it only while a session has an owner.
  *
- * Format 2 consists of that one byte. It stands for the initial state of the state machine, without
- * sessions. Earlier versions of `titan recover` write it for a log without a snapshot. The server
- * replaces it when it starts.
+ * Format 2 consists of the format byte alone. It stands for the initial state of the state machine,
+ * without sessions. Earlier versions of `titan recover` write it for a log without a snapshot. A
+ * server replaces such a snapshot at startup.
  *
- * Format 5 has an earlier state and the entries after it (`ReplayContent.ts`). The server replaces
- * it when it starts, too.
+ * Format 5 has an earlier state and the log entries to replay on that state (`ReplayContent.ts`). A
+ * server replaces such a snapshot at startup, too.
  *
  * The length of a session counts the bytes that follow it. Sessions are written and read one at a
  * time, so a large table does not block the process.
@@ -40,7 +40,7 @@ const levelFormat = 3
 const ownersFormat = 4
 export const replayFormat = 5
 const headBytes = 17
-/** Bytes of the feature level in a head. */
+/** The bytes that the feature level adds to the head, the fields before the first session. */
 const levelBytes = 12
 const sessionBytes = 18
 const answerBytes = 10
@@ -225,9 +225,9 @@ export interface Read extends Saved {
 }
 
 /**
- * Reads the sessions, then passes the state machine's data to `restore`, which may read as much of
- * it as it likes. `restore` also gets the feature level. With `isInitial` or `needsReplay`, it is
- * not called.
+ * Reads the sessions, then passes the state machine's data and the feature level to `restore`,
+ * which need not read all of the data. If the result has `isInitial` or `needsReplay`, `restore`
+ * has not been called.
  */
 export const read = <E, E2>(
   content: Stream.Stream<Uint8Array, E>,

@@ -1,8 +1,8 @@
 /**
- * The interfaces of a storage whose snapshots share the pages of databases
- * (`decisions/shared-pages.md`). The bytes of a snapshot are the same with any storage. A
- * *decorator* is a program's own wrapper around one of Titan's services, which may read or change
- * those bytes.
+ * The interfaces of a storage that stores each page of a SQL database only once, even if several
+ * snapshots contain the page (`decisions/shared-pages.md`). The bytes of a snapshot are the same
+ * with any storage. A *piece* is one chunk of the stream of those bytes. A *decorator* is a
+ * program's own wrapper around one of Titan's services, which may read or change those bytes.
  */
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
@@ -50,17 +50,18 @@ export const Reuse = Context.Reference<Reuse>("titan/PageReuse", {
 })
 
 /**
- * The storage provides this while it runs the stream `content`. `adapters/NodeStorage.ts` passes
- * `reuse` on to the databases only if `content` is its own stream, and not that of a decorator.
+ * The storage's offer to reuse pieces, which it provides while it saves the stream `content`.
+ * `adapters/NodeStorage.ts` passes `reuse` on to the databases only if `content` is the stream that
+ * the node has made, and not a decorator's replacement for it.
  */
 export const ReuseOffer = Context.Reference<
   { readonly content: Stream.Stream<Uint8Array>; readonly reuse: Reuse } | undefined
 >("titan/PageReuseOffer", { defaultValue: () => undefined })
 
 /**
- * A database provides this function while it reads a piece of a snapshot that it doesn't need. If
- * that piece is damaged, the storage doesn't fail. It calls the function with the piece's length,
- * and emits the result instead.
+ * A database provides this function while it reads a piece of a snapshot that it can do without,
+ * such as its history of changes. If that piece is damaged, the storage doesn't fail. It calls the
+ * function with the piece's length, and emits the result instead.
  */
 export const Substitute = Context.Reference<((length: number) => Uint8Array) | undefined>("titan/PieceSubstitute", {
   defaultValue: () => undefined
@@ -93,8 +94,8 @@ export interface PageList<E> {
 const lists = new WeakMap<object, () => PageList<unknown>>()
 
 /**
- * Attaches the list of pages to the function `read`. If a decorator replaces `read`, the list is no
- * longer found, and whole snapshots are sent.
+ * Attaches a snapshot's list of pages to the `read` function of that snapshot. If a decorator
+ * replaces `read`, `listOf` doesn't find the list, and the whole snapshot is sent.
  */
 export const attachList = <E>(read: Encoded<E>["read"], list: () => PageList<E>): void => void lists.set(read, list)
 
@@ -104,14 +105,14 @@ export const listOf = <E>(read: Encoded<E>["read"]): (() => PageList<E>) | undef
 const finishedSizes = new WeakMap<object, () => number>()
 
 /**
- * Declares that `write` accepts a `Difference`. `size` returns the size of the complete snapshot
- * that results from it.
+ * Declares that `write`, the function that stores an incoming snapshot, accepts a `Difference`.
+ * `size` returns the size of the complete snapshot that results from the `Difference`.
  */
 export const attachFinishedSize = (write: object, size: () => number): void => void finishedSizes.set(write, size)
 
 export const finishedSizeOf = (write: object): (() => number) | undefined => finishedSizes.get(write)
 
-/** See `Storage.pages`. */
+/** The operations on a storage's shared pages, which it offers as `Storage.pages`. */
 export interface PageStorage {
   /** Returns true if a transfer with this first piece is a `Difference`. */
   readonly isDifference: (firstBytes: Uint8Array) => boolean
@@ -121,7 +122,7 @@ export interface PageStorage {
    * ask again.
    */
   readonly claim: (transfer: string, keys: Uint8Array) => Effect.Effect<Uint8Array | undefined>
-  /** Returns true if the latest snapshot shares its pages. */
+  /** Returns true if the latest snapshot is stored with shared pages. */
   readonly isInUse: () => boolean
   /** Verifies all pages at a low pace. */
   readonly check: Effect.Effect<void>
@@ -134,8 +135,9 @@ export interface PageStorage {
   /** Returns the room that `shrink` would free. */
   readonly spareBytes: () => number
   /**
-   * Moves pages into the gaps of their file, and shortens it. It also frees the pages of a transfer
-   * that no leader has continued for a while. After a failure, the gaps stay.
+   * Moves pages into the gaps of the file that holds them, and shortens the file. Also frees the
+   * pages of a snapshot transfer that no leader has continued for a while. If shrinking fails, the
+   * gaps stay.
    */
   readonly shrink: Effect.Effect<void>
 }

@@ -4,7 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 
-/** A member that the leader doesn't hear. */
+/** A member from which the leader receives no answers. */
 const SilentMember = Schema.Struct({
   id: Schema.String,
   /** The time until the leader replaces this voter or removes this learner; 0 if that is due. */
@@ -20,7 +20,7 @@ export const KeptVoters = Schema.Struct({
   replaceAfterMs: Schema.Int,
   /** On a leader: the joining members that have caught up, so that they could vote at once. */
   ready: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** On a leader: the members that it doesn't hear, beginning with the longest silence. */
+  /** On a leader: the members that don't answer it, beginning with the longest silence. */
   silent: Schema.optionalKey(Schema.Array(SilentMember))
 })
 export type KeptVoters = typeof KeptVoters.Type

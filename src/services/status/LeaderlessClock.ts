@@ -18,14 +18,14 @@ export interface Gap {
 }
 
 /**
- * Before a gap counts as too long, it is allowed this multiple of the grace in addition. Each
- * election may be delayed by the grace once, and this allows for two failed elections and a
- * successful one.
+ * A gap may last this many times the grace longer before it counts as too long. The grace can delay
+ * each election once, so 3 allows for two failed elections and a successful one.
  */
 const gracesMax = 3
 
 /**
- * Returns true if a gap has lasted for `timeouts` of the longest election timeouts, plus its grace.
+ * Returns true if a gap has lasted for `timeouts` times the longest election timeout, plus the
+ * gap's `graceMs`.
  */
 export const hasLasted = (gap: Gap | undefined, timeouts: number, electionTimeoutMsMax: number): boolean =>
   gap !== undefined && gap.forMs >= timeouts * electionTimeoutMsMax + (gap.graceMs ?? 0)
@@ -56,9 +56,10 @@ export class LeaderlessClock {
   }
 
   /**
-   * Updates the time by which grace may prolong the current gap. Call it after each turn of the
-   * node. A server without grace may still have to wait for the grace of others. So once a majority
-   * has answered its pre-vote, this assumes the largest grace that the settings allow.
+   * Updates the time by which grace may prolong the current gap. Call it whenever the node has
+   * processed a batch of events. A server without grace may still have to wait for the grace of
+   * others. So once a majority has answered its pre-vote, this method assumes the largest grace
+   * that the settings allow.
    */
   observe(state: NodeState): void {
     const othersMs = isAnswered(state, this.#wasAsking) ? state.settings.electionGraceMsMax : 0

@@ -5,13 +5,16 @@ import type { Limit, LimitPart } from "./SharedFields.ts"
 export type { Limit, LimitPart }
 
 /**
- * The name of the limit on a server's live memory, which is set low enough that a snapshot still
- * fits.
+ * The name of the limit on the memory that a server has in use. The limit leaves enough memory free
+ * for taking a snapshot.
  */
 export const statesLimitName = "state-memory-bytes"
 export const statesWords = "the memory for replicated state"
 
-/** Returns advice on how to free memory, which depends on the largest state. */
+/**
+ * Returns advice on how to free memory. The advice depends on whether the key-value store or a
+ * user's state machine takes the most.
+ */
 export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): string => {
   const restart = `restart the servers one by one with ${
     isOfContainer ? "more memory" : "a higher --max-old-space-size"
@@ -27,8 +30,8 @@ export const statesAdvice = ({ isOfContainer, parts: [largest] = [] }: Limit): s
 }
 
 /**
- * The words that messages use for a full store. They avoid "all writes", because small writes may
- * still fit.
+ * The words that messages use for a full key-value store. They don't say that it refuses all
+ * writes, because small writes may still fit.
  */
 export const whenStoreFull = "refuses writes that need more room than is left"
 
@@ -46,7 +49,7 @@ const describeParts = (parts: ReadonlyArray<LimitPart>): string =>
     )
     .join(", ")
 
-/** Adds the largest users of a limit to the advice about it. */
+/** Appends to `advice` the three parts, such as state machines, that use the most of a limit. */
 export const withParts = (advice: string, parts: ReadonlyArray<LimitPart> = []): string =>
   parts.length === 0 ? advice : `${advice}. In use: ${describeParts(parts)}`
 

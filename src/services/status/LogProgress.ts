@@ -10,9 +10,9 @@ import { entriesAfter } from "../../domain/Numbering.ts"
 import type { Status } from "./NodeStatus.ts"
 
 /**
- * A time limit with two uses. Without a commit for this long, the cluster counts as stalled.
- * Without a leader for this long, a follower counts as catching up again. The limit is `ms`, or
- * `timeouts` of the longest election timeouts if that is longer.
+ * A time limit with two uses. If waiting entries aren't committed for this long, the cluster counts
+ * as stalled. If a follower has had no leader for this long, it counts as catching up again. The
+ * limit is `ms`, or `timeouts` times the longest election timeout if that is longer.
  */
 const patience = { ms: 5000, timeouts: 10 } as const
 
@@ -70,7 +70,7 @@ export class LogProgress {
   /** The highest index that the leader of `#leaderTerm` has mentioned. */
   #leaderLast: LogIndex = 0
   #leaderCommit: LogIndex = 0
-  /** The time of the latest turn with a leader. */
+  /** The latest time at which `observe` found a known leader. */
   #ledMs = -Infinity
   #isCatchingUp = true
   #round: Round | undefined
@@ -121,8 +121,8 @@ export class LogProgress {
   }
 
   /**
-   * Updates the measurements after each turn. `isCutOff` is true if the server has known no leader
-   * for longer than an election takes.
+   * Updates the measurements. Call it whenever the node has processed a batch of events. `isCutOff`
+   * is true if the server has known no leader for longer than an election takes.
    */
   observe(state: NodeState, isCutOff: boolean, nowMs = this.#parts.now()): void {
     if (isCutOff) this.#fallBehind()
@@ -161,8 +161,10 @@ export class LogProgress {
     const { lastApplied, log } = state
     const { ms } = this.#committing
     const commit = this.#clusterCommit(state)
-    // Count the entries that are left to apply. Before its first snapshot, a server doesn't know at
-    // which index the cluster's log begins, so the count can be 0. Then use its own log instead.
+    // Count the entries that are left to apply. A new cluster's log skips many indices, so for a
+    // server that is very far behind, `entriesAfter` counts from its second argument instead.
+    // Before its first snapshot, a server doesn't know where the cluster's log begins, so the first
+    // count can be 0. In that case, count the unapplied entries in the server's own log.
     const entries = entriesAfter(lastApplied, commit, commit) ||
       entriesAfter(lastApplied, log.prev.index, log.lastIndex)
     return {

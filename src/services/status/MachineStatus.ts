@@ -1,4 +1,4 @@
-/** The status of the state machines beside the store. */
+/** The status of the state machines, such as SQL databases, that run beside the key-value store. */
 import * as Schema from "effect/Schema"
 
 /**
@@ -17,11 +17,11 @@ export type Comparison = typeof Comparison.Type
 export const MachineStatus = Schema.Struct({
   name: Schema.String,
   bytes: Schema.Finite,
-  /** The log index of its last command. */
+  /** The log index of the machine's last command. */
   revision: Schema.Int,
   /**
-   * The current error of the machine's file, its writer or its readers. Absent once the error has
-   * gone away.
+   * The current problem with opening, reading or writing the machine's file. Absent once the
+   * problem has gone away.
    */
   writeProblem: Schema.optionalKey(Schema.String),
   /**
@@ -39,7 +39,7 @@ export type MachineStatus = typeof MachineStatus.Type
 /** Returns the database's name if the machine is an SQL database: `shop` for `sql.shop`. */
 export const databaseOf = (machine: string): string | undefined => /^sql\.(.*)$/s.exec(machine)?.[1]
 
-/** Returns the SQL databases of a server, under their own names. */
+/** Returns the SQL databases of a server, with the prefix `sql.` removed from their names. */
 export const databasesIn = (
   { machines = [] }: { readonly machines?: ReadonlyArray<MachineStatus> | undefined }
 ): ReadonlyArray<MachineStatus> =>
@@ -48,7 +48,11 @@ export const databasesIn = (
     return name === undefined || name === "" ? [] : { ...machine, name }
   })
 
-/** Estimates the room that the next snapshot takes. Databases may have grown since the latest. */
+/**
+ * Estimates the disk space that the next snapshot takes. `latestBytes` is the size of the latest
+ * snapshot, but the databases may have grown since. `sharedBytes` is the part that both snapshots
+ * share on the disk, which needs no new space.
+ */
 export const nextSnapshotBytes = (
   latestBytes: number,
   machines: ReadonlyArray<MachineStatus> = [],

@@ -13,7 +13,7 @@ import type { Receiving, SharedFields } from "./SharedFields.ts"
 
 export type { Archiving, Backups, Receiving, Sending } from "./SharedFields.ts"
 
-/** The fields that follow from the state of the core. */
+/** The fields of a status that are derived from the state of the Raft core. */
 export interface CoreStatus {
   readonly leaderId: NodeId | undefined
   /**
@@ -50,7 +50,10 @@ export interface Status extends CoreStatus, SharedFields {
   readonly leaderless: Gap | undefined
   /** The feature levels that this server and the members it is connected to support. */
   readonly supportedLevels?: ReadonlyMap<NodeId, number>
-  /** Like `supportedLevels`, but for Titan's own feature level (`titanLevel`). */
+  /**
+   * Like `supportedLevels`, but for Titan's own feature level. That level is separate
+   * (`titanLevel`) if a user's state machine runs without the key-value store.
+   */
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
   /** The milliseconds for which a write to this server's log has hung, if one does. */
   readonly diskHungMs?: number | undefined
@@ -63,7 +66,7 @@ export interface Status extends CoreStatus, SharedFields {
   readonly stalled?: Stall | undefined
   /**
    * Present after a start or an outage, until the server has applied the cluster's log. `entries`
-   * counts those that it knows to be left.
+   * is the number of entries that the server knows it has yet to apply.
    */
   readonly catchingUp?: { readonly entries: number }
   /** The snapshot that this server is receiving from the leader. */
@@ -102,7 +105,7 @@ export interface FollowerStatus {
   readonly id: NodeId
   readonly progress: Progress["_tag"]
   readonly matchIndex: LogIndex
-  /** True if it has forgotten entries that it had acknowledged, and must be replaced. */
+  /** True if the member has lost entries that it had acknowledged, and must be replaced. */
   readonly hasForgotten?: boolean
   /** Milliseconds since it last answered the leader; `undefined` if it hasn't yet. */
   readonly contactAgeMs: number | undefined
@@ -172,7 +175,8 @@ export type Work = "Apply" | "Query" | "Copy"
 export interface Stall {
   readonly work: Work
   /**
-   * The range of entries that is being applied. For other work, both are the last applied entry.
+   * `from` and `to` are the range of entries that is being applied. For a query or a copy, both are
+   * the index of the last applied entry.
    */
   readonly from: LogIndex
   readonly to: LogIndex

@@ -1,4 +1,7 @@
-/** The status of a user's state machine on one server, and of its consumers. */
+/**
+ * The status of a user's state machine on one server, and of its *consumers*: the named handlers
+ * that process the events which the machine emits.
+ */
 import * as Schema from "effect/Schema"
 
 export const ConsumerStatus = Schema.Struct({
@@ -8,7 +11,10 @@ export const ConsumerStatus = Schema.Struct({
   /** The number and the size of the events that the consumer has yet to handle. */
   backlog: Schema.Finite,
   backlogBytes: Schema.Finite,
-  /** At this size, a leader with this server's settings refuses the machine's commands. */
+  /**
+   * If `backlogBytes` reaches this limit, a leader with this server's settings refuses the
+   * machine's commands.
+   */
   backlogBytesMax: Schema.Finite,
   /** The number of failed attempts at the next event under one leader, and the last one's error. */
   failures: Schema.optionalKey(Schema.Int),
@@ -23,7 +29,7 @@ export const OwnMachine = Schema.Struct({
   machine: Schema.optionalKey(Schema.String),
   /** The running version. A hand-written machine has none. */
   version: Schema.optionalKey(Schema.Int),
-  /** Its size in the latest snapshot. Absent if no snapshot has measured it. */
+  /** The machine's size in the latest snapshot. Absent if no snapshot has measured it. */
   bytes: Schema.optionalKey(Schema.Finite),
   /**
    * Rises with each log entry that the machine applies. Compare only values from the same process.
@@ -34,7 +40,8 @@ export const OwnMachine = Schema.Struct({
   consumers: Schema.optionalKey(Schema.Array(ConsumerStatus)),
   /**
    * The consumers of this server's program that the machine doesn't know yet, or that the leader
-   * can't run. Only a leader knows the `reason`, and gives none while it registers the consumer.
+   * can't run. Only a leader reports a `reason`, and leaves it out while the consumer is merely
+   * being registered.
    */
   waitingConsumers: Schema.optionalKey(Schema.Array(Schema.Struct({
     name: Schema.String,

@@ -27,7 +27,7 @@ export interface Check {
   readonly text: string
 }
 
-/** An ordinary election ends within this many of the longest election timeouts. */
+/** An ordinary election ends within this many times the longest election timeout. */
 export const electionsMax = 5
 
 const inWords: Readonly<Record<ContactProblem, string>> = {
@@ -105,7 +105,7 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
 
 /**
  * Returns advice for a server that its peers refuse, or "". The advice mentions that the server may
- * have been removed while it was down, because peers of earlier versions refuse it in that case
+ * have been removed while it was down, because peers of earlier versions refuse a removed server
  * without saying why.
  */
 export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
@@ -207,17 +207,19 @@ const comparison = (status: Status): ReadonlyArray<Check> => {
   const { disputed = [], diverged = [], suspicion } = status.comparison ?? {}
   const problems = [
     ...diverged.map(({ index }) => `${divergedText} at index ${index}; ${adviceFor("diverged", suspicion)}`),
-    // With a member down, there may be no majority that shows whose state is right. If this server
-    // has just restarted, it counts as not ready even so, to stop the deployment of a changed
-    // handler.
+    // With a member down, there may be no majority that shows whose state is right. If the
+    // difference has followed this server's restart, its program probably has a changed handler.
+    // The server then counts as not ready even without a majority, which stops the rolling
+    // deployment.
     ...suspicion === "OwnProgram" && disputed.length > 0 ? [`${disputedText}; ${adviceFor("disputed", suspicion)}`] : []
   ]
   return problems.slice(0, 1).map((problem) => check("comparison", problem, ""))
 }
 
 /**
- * Keeps a restarted server unready until it has compared its state with the others. A rolling
- * deployment goes on once a server is ready, so a changed handler must be found before that.
+ * Keeps a restarted server unready until it has compared its state with the other servers'. A
+ * difference may mean that its new program has a changed handler. That must be found before the
+ * server is ready, because a rolling deployment then goes on to the next server.
  */
 const trial = ({ awaitsComparison, id }: Status): ReadonlyArray<Check> =>
   awaitsComparison === true ? [check("trial", `${id} is comparing its state with the other servers`, "")] : []
@@ -276,8 +278,8 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
 export const firstFailure = (checks: ReadonlyArray<Check>): string | undefined => checks.find(({ isOk }) => !isOk)?.text
 
 /**
- * Formats a line for each check like the components of Kubernetes, and a summary. `name` is the
- * name of the endpoint, such as "readyz".
+ * Formats a line for each check and a summary, like the verbose health endpoints of Kubernetes.
+ * `name` is the name of the endpoint, such as "readyz".
  */
 export const verbose = (name: string, checks: ReadonlyArray<Check>): string =>
   [

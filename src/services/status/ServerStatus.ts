@@ -48,7 +48,7 @@ const Peer = Schema.Struct({
    * positive if the member's clock is ahead.
    */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
-  /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
+  /** The member's version of Titan; absent if it isn't connected or runs a version before 0.2.0. */
   version: Schema.optionalKey(Schema.String),
   /**
    * Present if two processes have lately run as this member, from copies of one data directory.
@@ -68,7 +68,7 @@ const addedFields = {
   notReady: Schema.optionalKey(Schema.NullOr(Schema.String)),
   /** The name of the check that `notReady` describes, as in `/readyz?verbose`. */
   failedCheck: Schema.optionalKey(Schema.String),
-  /** The time without a known leader, in milliseconds; null while it knows one. */
+  /** The time without a known leader, in milliseconds; null while the server knows a leader. */
   leaderlessMs: Schema.optionalKey(Schema.NullOr(Schema.Int)),
   peers: Schema.optionalKey(Schema.Array(Peer)),
   electionTimeoutMsMin: Schema.optionalKey(Schema.Int),
@@ -84,7 +84,10 @@ const addedFields = {
   ),
   /** The feature levels that this server and the members it is connected to support. */
   supportedLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
-  /** Like `supportedLevels`, but for Titan's own feature level (`titanLevel`). */
+  /**
+   * Like `supportedLevels`, but for Titan's own feature level. That level is separate
+   * (`titanLevel`) if a user's state machine runs without the key-value store.
+   */
   supportedTitanLevels: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
   certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite })))

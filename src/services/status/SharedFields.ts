@@ -1,6 +1,9 @@
 /**
- * The fields that a node's `Status` and the `ServerStatus` have in the same form. A new
- * field needs a line in `sharedFields`, and a part that reports it (`NodePart.report`).
+ * The fields that a node's `Status` and the `ServerStatus` have in the same form. A new field needs
+ * a line in `sharedFields`, and a part of the node that reports it (`NodePart.report`).
+ *
+ * Some fields are hidden from a caller with a *limited token*, an access token with limited rights.
+ * The *archive* is the directory or URL to which servers upload snapshots and log entries.
  */
 import * as Schema from "effect/Schema"
 import * as Struct from "effect/Struct"
@@ -11,13 +14,16 @@ import { StateComparison } from "./StateComparison.ts"
 import { UnfitState } from "./UnfitState.ts"
 import { VersionStatus } from "./VersionStatus.ts"
 
-/** One user of a limit, such as `queue:emails` or `machine:orders`. */
+/** A part of the state that counts against a limit, such as `queue:emails` or `machine:orders`. */
 const LimitPart = Schema.Struct({
   name: Schema.String,
   bytes: Schema.Finite,
-  /** The name of the largest part within this user, such as a queue within the store. */
+  /** The name of the largest component of this part, such as a queue within the store. */
   mostly: Schema.optionalKey(Schema.String),
-  /** Present for a state machine: true if it has the option `shrinks`. */
+  /**
+   * Present for a state machine: true if it has the option `shrinks`, which marks the commands that
+   * are accepted even when memory is full.
+   */
   hasShrinks: Schema.optionalKey(Schema.Boolean),
   /** The number of a machine's idempotency keys, if it has some. */
   keys: Schema.optionalKey(Schema.Finite)
@@ -34,11 +40,14 @@ const Limit = Schema.Struct({
    * is left.
    */
   isReached: Schema.optionalKey(Schema.Boolean),
-  /** The users of the limit, the largest first. */
+  /** The parts of the state that count against the limit, the largest first. */
   parts: Schema.optionalKey(Schema.Array(LimitPart)),
-  /** The server whose memory sets `max`. */
+  /** For the limit on memory: the server whose memory determines `max`. */
   server: Schema.optionalKey(Schema.String),
-  /** True if the memory of that server's container or host sets `max`, and not its heap. */
+  /**
+   * True if `max` follows from the memory of `server`'s container or host, and not from the size of
+   * its heap.
+   */
   isOfContainer: Schema.optionalKey(Schema.Boolean),
   /**
    * For the limit on memory: the names of the background tasks that were stopped because memory ran
@@ -65,13 +74,15 @@ export type Backups = typeof Backups.Type
 const Archiving = Schema.Struct({
   /** The directory or URL of the archive. */
   location: Schema.optionalKey(Schema.String),
-  /** The retention of the archive (`--archive-keep`). The shortest of all servers decides. */
+  /**
+   * The retention of the archive (`--archive-keep`). If servers differ, the shortest one applies.
+   */
   keepMs: Schema.optionalKey(Schema.Finite),
   /** The latest revision that the archive can restore, as far as this server knows. */
   index: Schema.optionalKey(Schema.Int),
   /**
    * The age of the oldest committed entry that the archive can't restore. A follower subtracts two
-   * minutes, in which its leader should upload the entry.
+   * minutes, to give its leader time to upload the entry.
    */
   lagMs: Schema.Finite,
   /** The number of failures since the last success. */
@@ -80,7 +91,10 @@ const Archiving = Schema.Struct({
   problem: Schema.optionalKey(Schema.String),
   /** The time since this server began its latest successful listing of the archive's files. */
   listAgeMs: Schema.optionalKey(Schema.Finite),
-  /** The latest snapshot that this server sees in the archive, and for how long it has known it. */
+  /**
+   * The latest snapshot that this server sees in the archive. `knownMs` is the time since the
+   * server learned of that snapshot.
+   */
   snapshot: Schema.optionalKey(Schema.Struct({ index: Schema.Int, timeMs: Schema.Finite, knownMs: Schema.Finite })),
   /**
    * The time since this server started a new sequence of entries in the archive. It does so if its
@@ -115,8 +129,9 @@ export const requiredFields = {
   /** The log index of the configuration; 0 for the one that the cluster began with. */
   configurationIndex: Schema.Int,
   /**
-   * If "full", a leader refuses writes that add data. Without `hasDiskReserve` it refuses all
-   * writes, and any server stops storing entries once its current log file is full.
+   * If "full", a leader refuses writes that add data. If the disk has no room for the log either
+   * (no `Status.hasDiskReserve`), a leader refuses all writes, and any server stops storing entries
+   * once its current log file is full.
    */
   disk: Schema.Literals(["ok", "full"]),
   /** The snapshots that are being sent to followers. */
@@ -132,7 +147,10 @@ export const sharedFields = {
    * The number of sessions that this server has refused since it started, because all were in use.
    */
   sessionsRefused: Schema.optionalKey(Schema.Int),
-  /** The bytes that the next snapshot is expected to share with the latest, if there are any. */
+  /**
+   * The bytes of database pages that the next snapshot is expected to share on the disk with the
+   * latest snapshot, if there are any.
+   */
   sharedBytes: Schema.optionalKey(Schema.Int),
   /**
    * The milliseconds for which the leader has committed nothing although entries wait. Present from
@@ -144,7 +162,10 @@ export const sharedFields = {
    * commit them. It may name the leader itself, and is absent if all servers store entries.
    */
   notStoring: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Int }))),
-  /** On a leader: the new servers that get no data, each with the reason and its remedy. */
+  /**
+   * On a leader: the joining servers that wait for a fresh snapshot, which the leader has failed to
+   * take. `reason` gives the cause and its remedy.
+   */
   waitingJoins: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, reason: Schema.String }))),
   /**
    * The states of your own machines that did not fit their schemas when they were last checked. A
@@ -157,8 +178,8 @@ export const sharedFields = {
    */
   ownMachines: Schema.optionalKey(Schema.Array(OwnMachine)),
   /**
-   * The versions of your own machines, if the program has a later one than the first. A limited
-   * token sees none.
+   * The versions of your own machines, for those of which the program has a version after the
+   * first. A limited token sees none.
    */
   machineVersions: Schema.optionalKey(Schema.Array(VersionStatus)),
   /** The latest comparison of this server's state with those of the others, since its start. */
@@ -181,26 +202,33 @@ export const sharedFields = {
   /** The automatic backups of this server, if it saves any. */
   backups: Schema.optionalKey(Backups),
   /**
-   * This server's uploads, if it has an archive. A limited token sees no `location`, and only a
-   * general `problem` here and in `backups`.
+   * This server's uploads, if it has an archive. A limited token sees no `location`. It also gets
+   * only a generic text as the `problem`, both here and in `backups`.
    */
   archive: Schema.optionalKey(Archiving),
   /**
-   * Titan's own feature level, if a user's machine runs alone, without the store. `level` is then
-   * the machine's.
+   * Titan's own feature level. Present if a user's machine runs without the key-value store,
+   * because `level` is then the feature level of that machine.
    */
   titanLevel: Schema.optionalKey(Schema.Int),
   /** This server's setting `leaderPriority`, unless it is 0. */
   leaderPriority: Schema.optionalKey(Schema.Int),
-  /** Present with the setting `keepVoters`. A leader adds its spares and silent members. */
+  /**
+   * Present with the setting `keepVoters`. A leader also lists the members that are ready to become
+   * voters, and those that don't answer.
+   */
   keptVoters: Schema.optionalKey(KeptVoters),
-  /** The members whose setting `holdUpgrades` is in effect, if there are any. */
+  /**
+   * The members whose setting `holdUpgrades` keeps the cluster at its current feature levels and
+   * machine versions, if there are any.
+   */
   upgradesHeldBy: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The limits of this server, and how much of each is in use. */
   limits: Schema.optionalKey(Schema.Array(Limit)),
   /**
-   * The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. Every
-   * creation, restore and recovery of a cluster begins a new one.
+   * The id of the cluster's current timeline (`StateMachine.Timelines`), if there is one. A
+   * timeline is an unbroken history of the cluster's data. Every creation, restore and recovery of
+   * a cluster begins a new one.
    */
   timeline: Schema.optionalKey(Schema.String),
   /**
@@ -208,11 +236,14 @@ export const sharedFields = {
    * cluster that was recovered from one of its disks.
    */
   diskMarks: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** On a leader: each follower `id` that reports that the member `peer` refuses its connection. */
+  /**
+   * On a leader: the refused connections that followers have reported. The member `peer` refuses
+   * the connection of the follower `id`.
+   */
   refusals: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
-  /** Present if the cluster has removed this server while it was away: the server that said so. */
+  /** The server that has told this one that it was removed from the cluster while it was away. */
   removedBy: Schema.optionalKey(Schema.String),
-  /** The voters whose memory has no room for growth, if there are any. */
+  /** The voters whose memory is too full for the state to grow, if there are any. */
   withoutMemory: Schema.optionalKey(Schema.Array(Schema.String)),
   /** The state machines beside the store that report their status, such as SQL databases. */
   machines: Schema.optionalKey(Schema.Array(MachineStatus))

@@ -10,7 +10,7 @@ export const VersionStatus = Schema.Struct({
   newest: Schema.Int,
   /** The first version whose definition doesn't state its number. */
   unnumbered: Schema.optionalKey(Schema.Int),
-  /** The oldest version that this server may need at its next start. */
+  /** The oldest version that this server may need at its next start, to read its snapshot. */
   needed: Schema.Int,
   /**
    * Some replies that are stored for idempotency keys may come from earlier versions than the

@@ -1,6 +1,6 @@
 /**
- * Parses JSON more strictly than `JSON.parse`, which silently keeps the last of two fields with the
- * same name, and rounds long integers.
+ * Parses JSON more strictly than `JSON.parse`. That function silently keeps the last of two fields
+ * with the same name, and silently rounds long integers.
  */
 import * as Result from "effect/Result"
 

@@ -17,8 +17,8 @@ export const pauseMs = ({ factor = 2, firstMs, longestMs }: Growth, earlier: num
 
 /**
  * Returns a schedule for `Effect.retry` around work that may run for months. The pause grows from
- * `firstMs` to `longestMs` while failures follow each other. Once the work has lasted for
- * `longestMs`, the next pause is short again.
+ * `firstMs` to `longestMs` while failures follow each other. If an attempt runs for `longestMs`
+ * before it fails, the pauses start again at `firstMs`.
  */
 export const growing = (growth: Growth): Schedule.Schedule<number> =>
   Schedule.fromStepWithMetadata(Effect.sync(() => {

@@ -15,7 +15,10 @@
 export interface MachineClocks {
   readonly monotonicMs: () => number
   readonly wallMs: () => number
-  /** `undefined` if the monotonic clock counts suspension, or nothing better exists. */
+  /**
+   * Reads the uptime, which includes suspensions. `undefined` if the monotonic clock includes them
+   * too, or if the platform has no such clock.
+   */
   readonly uptimeMs: (() => number) | undefined
 }
 
@@ -25,7 +28,7 @@ export interface MachineClocks {
  */
 const stepMs = 5
 
-/** Returns a function that reads the boot time. It never goes back. */
+/** Returns a function that reads the time since the machine started. That time never decreases. */
 export const make = ({ monotonicMs, uptimeMs, wallMs }: MachineClocks): () => number => {
   if (uptimeMs === undefined) return monotonicMs
   let suspendedMs = -Infinity
@@ -55,7 +58,7 @@ const monotonicMs = (): number =>
 const os = process?.platform === "linux" ? process.getBuiltinModule?.("node:os") : undefined
 
 /**
- * Returns the boot time of this machine in milliseconds. Two processes of one machine get the same
+ * Returns the milliseconds since this machine started. Two processes of one machine get the same
  * time, except for the resolution of the uptime.
  */
 export const bootTimeMs: () => number = make({

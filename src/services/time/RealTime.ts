@@ -1,6 +1,7 @@
 /**
- * Real time, even while a test uses fake timers. Fake timers replace the exports of `node:timers`,
- * and a module that is first imported during that time would keep the fakes for all later tests.
+ * Reads and waits in real time, even while a test uses fake timers. This module avoids the
+ * functions of `node:timers`, because fake timers replace them. A module that is first imported
+ * during such a test would keep the fakes for all later tests.
  */
 import { scheduler } from "node:timers/promises"
 

@@ -50,9 +50,9 @@ export interface TestHooks {
    */
   readonly roundTripMs?: number
   /**
-   * Sleeps between two renewals, or between two checks of the clock. If a simulated cluster is idle
-   * after `ms`, the sleep goes on until the cluster wakes, but for at most `dueInMs()` longer.
-   * `dueInMs` returns the time until the caller has work to do.
+   * Sleeps between two renewals of a lease, or between two checks of the clock. If a simulated
+   * cluster is skipping idle time after `ms`, the sleep goes on until the cluster is active again,
+   * but for at most `dueInMs()` longer. `dueInMs` returns the time until the caller has work to do.
    */
   readonly pause: (ms: number, dueInMs?: () => number) => Effect.Effect<void>
   /**
@@ -61,9 +61,9 @@ export interface TestHooks {
    */
   readonly pausePolling: (ms: number) => Effect.Effect<void>
   /**
-   * Tells a simulation that a client renews `lease` from now on, and which clock times the
-   * renewals. Pass `undefined` when the renewals stop. Skipped time does not shorten a lease whose
-   * renewals are timed by the cluster's clock.
+   * Tells a simulation that a client renews `lease` from now on, and sleeps on the clock `by`
+   * between renewals. Pass `undefined` when the renewals stop. If `by` is the cluster's clock,
+   * skipped time doesn't count against the lease.
    */
   readonly setRenewed: (lease: number, by: Clock.Clock | undefined) => void
   /**

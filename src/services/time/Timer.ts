@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 
-/** If a timer fires later than this, in milliseconds, the process was held up. */
+/** If a timer fires more than this many milliseconds late, the process has been stalled. */
 const heldUpMs = 20
 
 export interface Timer {
@@ -36,8 +36,8 @@ export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: num
       onLate?.(now() - sleepingUntilMs)
     }
     if (now() - deadlineMs > heldUpMs) {
-      // The process was held up. Sleep once more, so that it handles what has arrived in that time
-      // before `onDue` runs. `-Infinity` keeps `arm` from restarting this sleep.
+      // The process has been stalled. Sleep once more, so that it handles the messages that have
+      // arrived meanwhile before `onDue` runs. `-Infinity` keeps `arm` from restarting this sleep.
       sleepingUntilMs = -Infinity
       yield* Effect.sleep(1)
     }

@@ -1,6 +1,6 @@
 /**
- * A *watched* clock wraps another clock, and passes each sleep to a callback first. The callback,
- * such as that of a workflow, can delay or shorten the sleep.
+ * A *watched* clock wraps another clock, and passes each sleep to a callback first. The callback
+ * can delay or shorten the sleep. Jobs with steps use this to control the timers of their handlers.
  */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
