@@ -1,4 +1,4 @@
-/** Wraps every call of a service, whichever members it has. */
+/** Wraps the effects and streams of any service, without knowing the names of its members. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Marks from "../../services/composition/Marks.ts"
@@ -10,16 +10,16 @@ interface Wrappers {
 }
 
 const wrapped = (member: unknown, wrappers: Wrappers): unknown => {
-  // Errors can be effects too. But a node's `permit` method returns an error as a plain value, so
-  // errors must not be wrapped like effects.
+  // Leave errors alone. Effect's tagged errors pass `Effect.isEffect`, but a method such as
+  // `RaftNode.permit` returns one as a plain value, which wrapping would turn into an effect.
   if (member instanceof Error) return member
   if (Effect.isEffect(member)) return wrappers.effect(member as Effect.Effect<unknown>)
   if (Stream.isStream(member)) return wrappers.stream?.(member as Stream.Stream<unknown>) ?? member
   if (typeof member !== "function") return member
   const wrapper = (...args: Array<unknown>): unknown => wrapped(member(...args), wrappers)
-  // A sending function may have a second form, which takes the parts of a typed call as separate
-  // arguments (`Envelope.apartOf`). Wrap that form too, so that typed calls reach the node the same
-  // way as on a real server.
+  // A node's function that sends a request may have a variant attached, which takes the request and
+  // the head of its envelope as separate arguments (`Envelope.apartOf`). Wrap that variant too, so
+  // that callers use it in a test as they do on a real server.
   const apart = Envelope.apartOf(member as Envelope.SendBytes<unknown>)
   if (apart !== undefined) {
     Envelope.takeApart(wrapper as Envelope.SendBytes<unknown>, (...args) => wrappers.effect(apart(...args)))

@@ -14,22 +14,23 @@ import type { Observed } from "../rules/Observed.ts"
 
 /**
  * Your own storage and transport for every node. In a simulation, they must wait only for Effect's
- * clock, and each run needs fresh state. The third argument of both functions is the run's cluster,
- * so use it as the key of a `WeakMap` with that state.
+ * clock, and each run needs fresh state. The third argument of both functions is an object that
+ * identifies the run's cluster, so you can keep the state in a `WeakMap` with that object as key.
  *
  * @category options
  * @since 0.3.0
  */
 export interface TestedLayers {
   /**
-   * Replaces a node's memory disk, or wraps it. The test cannot inspect the contents of such a
-   * disk, so the checks of durability are off. A crash closes the Layer.
+   * Returns a node's storage. It may replace or wrap `memory`, the default storage in memory. The
+   * test cluster cannot inspect a custom storage, so its checks of durability are off. A crash of
+   * the node closes the Layer.
    */
   readonly storage?: (
     id: NodeId,
     memory: Layer.Layer<Storage, StorageError>,
-    // Titan always passes the cluster. It is optional so that a program can call its own function
-    // with two arguments.
+    // Titan always passes `cluster`. The type makes it optional so that you can call your own
+    // `storage` function with two arguments.
     ...cluster: Array<Cluster>
   ) => Layer.Layer<Storage, StorageError>
   /** Replaces a node's transport, or wraps it. The faults of the network apply in both cases. */
@@ -47,8 +48,9 @@ export const testedLayers = ({ storage, transport }: TestedLayers): TestedLayers
  *
  * **Details**
  *
- * Limits, times and `client` have the names, defaults and checks of `Server.layer`. Only
- * `electionGraceMsMax` is 0 by default, so that timeouts are fixed.
+ * The options for limits, times and `client` have the same names, defaults and checks as in
+ * `Server.layer`. The exception is `electionGraceMsMax`, which is 0 by default, so that election
+ * timeouts don't grow after faults.
  *
  * @category options
  * @since 0.1.0
@@ -61,43 +63,52 @@ export interface Options extends SharedOptions, TestedLayers {
    * are added (`RaftNode.reconfigure`). Default 0.
    */
   readonly spares?: number
-  /** The state machine of every node. Default: the store, with `databases` and `machines`. */
+  /**
+   * The state machine of every node. Default: the key-value store, with `databases` and `machines`.
+   */
   readonly stateMachine?: Layer.Layer<StateMachine> | { readonly layer: Layer.Layer<StateMachine> }
   /**
-   * SQL databases beside the store, as a server takes them. Each node has temporary files, which
-   * survive its crashes. Statements of `client` wait for the migrations.
+   * SQL databases that run beside the key-value store, in the same form as the server's option.
+   * Each node keeps them in temporary files, which survive its crashes. SQL statements sent through
+   * the cluster's `client` wait until the migrations have run.
    */
   readonly databases?: Databases
-  /** State machines beside the store, by name. */
+  /** Additional state machines that run beside the key-value store, by name. */
   readonly machines?: Machines
   /** The seed of everything random: election timeouts, the network, and the ids of `client`. */
   readonly seed: number
   /**
-   * Skips the heartbeats and renewals of a healthy cluster that has nothing else to do. Default:
-   * true, unless the test watches them with `tap`, `observe`, `storage`, `transport` or
-   * `network.after`, or sets `sessionTimeoutMs`. Sessions don't age in skipped time. A cluster of
-   * `make` skips only while the test adjusts its clock by a minute or more.
+   * Speeds up a test by skipping the heartbeats and lease renewals of a healthy, idle cluster.
+   * Client sessions don't age in skipped time. A cluster from `TestCluster.make` skips only while
+   * the test advances its clock by a minute or more at once.
+   *
+   * Default: true, unless the test sets an option that would notice the skipping: `tap`, `observe`,
+   * `storage`, `transport`, `network.after` or `sessionTimeoutMs`.
    */
   readonly skipIdleTime?: boolean
-  /** With `stateMachine`: the longest command, in bytes. Default 8 MiB. */
+  /** The largest command that a custom `stateMachine` accepts, in bytes. Default 8 MiB. */
   readonly commandBytesMax?: number | string | undefined
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
   readonly requestTimeoutMs?: Durations.Ms
   /** Called with what happens to each message on the network. */
   readonly tap?: TransportMemory.NetworkOptions["tap"]
-  /** Called with every step of every node, after the step was checked. */
+  /** Called with every step of every node's Raft core, after the step's invariants were checked. */
   readonly observe?: (observed: Observed) => void
   /**
-   * Writes the run to this HTML file when the scope closes, as a picture of what each server did.
-   * By default, only a violation writes one, to a file that its message names.
+   * Writes a picture of what each server did to this HTML file, when the cluster's scope closes. By
+   * default, a picture is written only if a check finds a violation, and the violation's message
+   * names the file.
    */
   readonly picture?: string
-  /** The first term and index of the new cluster. Default: from 1, whatever the clock says. */
+  /**
+   * Decides the first term and log index of the new cluster. By default both count from 1, unlike
+   * in a real cluster, which derives them from the clock.
+   */
   readonly numbering?: Numbering
 }
 
 /**
- * The options in which a node differs from its cluster after `restartWith`.
+ * The options that `restartWith` can change for a single node.
  *
  * @category options
  * @since 0.4.0

@@ -23,8 +23,9 @@ import { cut } from "../Values.ts"
 import type { Options } from "./ClusterOptions.ts"
 
 /**
- * The recording limits of a test that asked for no picture, which gets one only after a violation.
- * An idle cluster of three servers records about 100 events a second, and a command about 30.
+ * The recording limits of a test without the option `picture`. Such a test gets a picture only if a
+ * check finds a violation. An idle cluster of three servers records about 100 happenings a second,
+ * and each command adds about 30.
  */
 const always: Limits = { happenings: 2000, states: 100, snapshotBytes: 32 << 20 }
 
@@ -94,7 +95,7 @@ export class ClusterPicture {
     })
   }
 
-  /** Records the faults of the links. */
+  /** Wraps `network` so that the picture shows when links are cut, slowed and healed. */
   network(network: TransportMemory.Network): TransportMemory.Network {
     const open = new Map<string, ReadonlyArray<NodeId>>()
     const fault = (kind: string, text: string, nodes: ReadonlyArray<NodeId>): void => {
@@ -171,7 +172,7 @@ export class ClusterPicture {
     if (violation === undefined) return
     violation.message += `\n${saved}`
     // If the test has already failed, print the violation too. A test runner shows only the first
-    // error, which may be a mere symptom, such as a timeout at the stopped node.
+    // error, which may be a mere symptom, such as a timeout at a node that the violation stopped.
     if (Exit.isFailure(exit) && Cause.hasFails(exit.cause)) {
       process.stderr.write(`The test failed after its cluster had broken a rule: ${violation.message}\n`)
     }

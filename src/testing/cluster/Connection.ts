@@ -9,7 +9,7 @@ import type * as RaftNode from "../../services/RaftNode.ts"
 import * as TestHooks from "../../services/time/TestHooks.ts"
 import type { Process } from "./Process.ts"
 
-/** The nodes of a cluster that are up. */
+/** Gives access to the nodes of a cluster that are up. */
 export interface Nodes {
   /**
    * The processes of all nodes, including those that are down. If this is absent, a connection to a
@@ -48,8 +48,8 @@ export const connect = (nodes: Nodes, hooks = TestHooks.none): RaftClient.Connec
       ...ofNode(node, (id) => id),
       subscribe: (request) =>
         Stream.interruptWhen(node.subscribe(request), silence(nodes.processes?.get(url), hooks)).pipe(
-          // Yield, so that the client's own scheduler delivers the message. A paused client then
-          // doesn't get it until it resumes.
+          // Yield, so that the message is delivered by the scheduler of the client's simulated
+          // process. If the test has paused that process, the message then waits until it resumes.
           Stream.tap(() => Effect.yieldNow)
         )
     })

@@ -52,8 +52,8 @@ const followIterator = <A>(iterator: AsyncIterableIterator<A>, time: ProgramTime
 export const followPromises = (promises: Promises, time: ProgramTime): Promises => ({
   ...promises,
   run: (ask, options) => {
-    // Capture the call site now, because V8's async stack trace loses it once `follow` wraps the
-    // promise.
+    // Capture the call site here, because V8's async stack trace loses it once `time.follow` wraps
+    // the promise.
     const site = callSite()
     const result = promises.run(ask, options).catch((error: unknown) => Promise.reject(forCaller(error, site)))
     return time.follow(result, {}, () => `a call ${placeOf(site)}`)
@@ -85,8 +85,8 @@ const followTransaction = <T extends OpenTransaction>(transaction: T, time: Prog
       hasEnded ||= name === "commit" || name === "rollback" || name === Symbol.asyncDispose
       const answer: unknown = method(...given)
       if (hasEnded) onAnswer()
-      // Use the prototype's `then`. The promise's own `then` would mark it as awaited, and the
-      // transaction could no longer detect a missing `await`.
+      // Use the prototype's `then`. A transaction overrides `then` on its promises to detect a
+      // missing `await`, and calling that override would count as the program's `await`.
       else if (answer instanceof Promise) void Reflect.apply(Promise.prototype.then, answer, [onAnswer, onAnswer])
       return answer
     })

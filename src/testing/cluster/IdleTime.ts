@@ -1,5 +1,5 @@
 /**
- * Skips the time in which a healthy cluster does nothing but heartbeats and renewals.
+ * Skips the time in which a healthy cluster does nothing but heartbeats and lease renewals.
  *
  * After a quiet moment, the cluster falls asleep, and these things stand still:
  *
@@ -7,9 +7,10 @@
  * - the time of leases that a client renews, in the client and in the leader;
  * - the loops that only renew leases or poll (`TestHooks.pause`).
  *
- * Everything else goes on by the test's clock: wall clocks, the timers of the program and of state
- * machines, and leases that nobody renews. So nothing needs to be predicted. Every request and
- * fault wakes the cluster, which goes on from the moment at which it fell asleep.
+ * Everything else follows the test's clock: wall clocks, the timers of the program under test and
+ * of state machines, and leases that nobody renews. So this module needn't predict when the next
+ * work is due. Every request and fault wakes the cluster, which goes on from the moment at which it
+ * fell asleep.
  *
  * Normally the cluster falls asleep once the followers have heard of the last commit. After its
  * start, and after a disturbance such as a fault or an election, it stays awake for longer, because
@@ -30,7 +31,9 @@ import { Timers } from "./Timers.ts"
  */
 const roundingMs = 1e-3
 
-/** A poll may reuse an earlier answer. This is the maximum age of that answer, in milliseconds. */
+/**
+ * A polling loop may get a cached answer. This is the maximum age of that answer, in milliseconds.
+ */
 const answerMsMax = 300
 
 /** The times for which a cluster stays awake, in milliseconds. Skipped time doesn't count. */
@@ -54,18 +57,22 @@ export class IdleTime {
   #disturbedAtMs = 0
   #recoveryMs = Infinity
   /**
-   * The pending calls of `sleep` that were suspended when the cluster fell asleep, ordered by
-   * deadline. Each resumes only when its deadline is near, because the cluster usually falls asleep
-   * again before then.
+   * The calls of `sleep` and `pause` that are *parked*: their timers fired while the cluster slept,
+   * so they still have awake time to wait for. They are ordered by deadline. After a routine wake,
+   * each resumes only when its deadline is near, because the cluster usually falls asleep again
+   * before then.
    */
   readonly #parked = new Timers()
   #requests = 0
   #clockChanges = 0
-  /** The test's time of the latest step that has changed a log, a term or a role. */
+  /** The test's time of the latest step that was reported to `onChange`. */
   #changedAtMs = -Infinity
   readonly #leaders = new Set<SuspendLease>()
   readonly #renewed = new Set<number>()
-  /** The leases that are suspended while the cluster sleeps, and the functions that resume them. */
+  /**
+   * The leases whose expiry is suspended while the cluster sleeps, each with the functions that
+   * resume it.
+   */
   readonly #suspended = new Map<number, ReadonlyArray<() => void>>()
   /** The total time for which each lease was suspended, not counting the current sleep. */
   readonly #suspendedMs = new Map<number, number>()
@@ -121,15 +128,19 @@ export class IdleTime {
     this.#awake.openUnsafe()
   }
 
-  /** Like `onRoutine`, and makes every polling loop poll once more, so that it sees the change. */
+  /**
+   * Reports that a node's log, commit index, term or role has changed. Wakes the cluster like
+   * `onRoutine`, and makes every polling loop poll once more, so that the loop sees the change.
+   */
   onChange(): void {
     this.onRoutine()
     this.#changedAtMs = monotonicMs(this.#clock)
   }
 
   /**
-   * Like `onActivity`, for a wall clock that was set. Loops that are in `pause` continue when their
-   * delay ends, even if the cluster sleeps by then, so that they see the new time.
+   * Reports that the test has changed a node's clock, which counts as a disturbance. A loop that is
+   * in `pause` continues when its delay ends, even if the cluster sleeps by then, so that the loop
+   * sees the new time.
    */
   onClockSet(): void {
     this.onActivity()
@@ -199,9 +210,10 @@ export class IdleTime {
   }
 
   /**
-   * Runs `pause`, which can skip idle time, only if the fiber uses the test's clock. Any other
-   * fiber simply sleeps for `ms`. The test can freeze a program that has its own clock, and a
-   * sleeping cluster would not notice that.
+   * Runs `pause`, which can skip idle time, only if the fiber uses the test's clock. A fiber with
+   * another clock simply sleeps for `ms`. It may belong to a simulated program that the test
+   * freezes, and a sleeping cluster would not notice that the program has stopped renewing its
+   * leases.
    */
   #onOwnClock(ms: number, pause: () => Effect.Effect<void>): Effect.Effect<void> {
     return Effect.clockWith((clock) => clock === this.#clock ? pause() : Effect.sleep(ms))
@@ -255,8 +267,9 @@ export class IdleTime {
           aheadMs = wallAheadMs()
           this.onActivity()
         }
-        // Choose the time until the next check. It doubles for as long as a request or a fault
-        // keeps the cluster awake, up to `longMs`.
+        // Choose the time until the next check. Normally that is the rest of the quiet time. If
+        // that time has passed, but a request or a fault keeps the cluster awake, the interval
+        // doubles up to `longMs`.
         const ms = leftMs() < roundingMs ? Math.min(longMs, this.#nowMs - this.#activeAtMs) : leftMs()
         this.#unpark(ms)
         yield* this.#clock.sleep(Duration.millis(ms))

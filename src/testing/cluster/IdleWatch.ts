@@ -47,8 +47,9 @@ const isSamePlace = (a: NodeState, b: NodeState): boolean =>
 const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applied", "Read", "OpenSession", "Compared"])
 
 /**
- * Returns true if a leader is timing a member's silence, in order to replace that member. Time must
- * not be skipped then, because the leader's clock would stand still.
+ * Returns true if a leader is measuring how long a member has been silent, in order to replace the
+ * member after `replaceAfterMs`. Time must not be skipped then, because the leader's clock would
+ * stand still.
  */
 const countsSilence = (state: NodeState, nowMs: number): boolean => {
   const { heartbeatIntervalMs, keepVoters, replaceAfterMs } = state.settings
@@ -81,7 +82,10 @@ export const withNodeRequests = (idle: IdleTime, node: RaftNode.Service): RaftNo
   return { ...wrapped, changes, halted, measures, status, whileLeading }
 }
 
-/** Wraps a state machine so that its own work runs on a clock that includes skipped time. */
+/**
+ * Wraps a state machine so that its timers and its `whileLeading` use a clock that keeps running
+ * while the cluster sleeps.
+ */
 export const withUnskippedTime = (
   idle: IdleTime,
   { unskippedClock: clock }: Process,
@@ -176,7 +180,7 @@ const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
 export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => {
   const { network, observe, settings, storage, tap, transport } = options
   // A test with one of these options would notice skipped time, because no messages or steps occur
-  // in it, and sessions don't age.
+  // while the cluster sleeps, and client sessions don't age.
   const wouldNotice =
     (tap ?? observe ?? storage ?? transport ?? network?.after ?? settings?.sessionTimeoutMs) !== undefined
   return asTestClock(clock) !== undefined && (options.skipIdleTime ?? !wouldNotice)
@@ -189,8 +193,8 @@ const lastPartMs = 100
 
 /**
  * Runs `skipping` whenever the test advances Effect's `TestClock` by `longMoveMs` or more, until
- * the scope closes. Shorter advances keep their heartbeats: that clock runs forked fibers only
- * between two timers, so a test relies on the heartbeat timers to let its fibers run.
+ * the scope closes. Shorter advances skip nothing. `TestClock` lets forked fibers run only between
+ * two timers, so without the heartbeat timers a test's fibers might not get to run.
  */
 const duringLongMoves = (clock: TestClock, skipping: Effect.Effect<never>): Effect.Effect<void, never, Scope.Scope> => {
   const { adjust, currentTimeMillisUnsafe: now, setTime } = clock
@@ -213,7 +217,7 @@ const quietTimes = (settings: Required<Settings.Settings>): QuietTimes => ({
   // Raft reacts to every change within an election timeout, so staying awake for that long lets the
   // reaction begin.
   longMs: settings.electionTimeoutMsMax,
-  // Long enough for the nodes to compare their states for the first time.
+  // Long enough for the first periodic check that all nodes have the same replicated state.
   recoveryMs: Settings.defaults.compareIntervalMs + 4 * settings.electionTimeoutMsMax
 })
 
@@ -237,7 +241,10 @@ export const skipIdleTime = Effect.fnUntraced(function*(
   yield* clock === undefined || isOwnClock ? Effect.forkScoped(skipping) : duringLongMoves(clock, skipping)
 })
 
-/** Returns whether a follower has all entries, and is about to hear that they are committed. */
+/**
+ * Returns whether some node has all of the leader's committed entries, but has yet to apply them.
+ * That is usually a follower to which the leader is about to announce the commit.
+ */
 export const isAnnouncing = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
   const leader = statuses.find(({ role }) => role === "Leader")
   return leader !== undefined

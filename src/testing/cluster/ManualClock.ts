@@ -16,7 +16,8 @@ import { type AnyFiber, manualClocks, RealWork, unseen } from "./real-work/RealW
 import * as Stalls from "./Stalls.ts"
 
 /**
- * The test clocks that move by themselves. They detect real work and stalls without this module.
+ * The clocks of `SimulatedTime`, which move by themselves. They detect real work and stalls without
+ * this module.
  */
 export const ownClocks = new WeakSet<Clock.Clock>()
 
@@ -30,9 +31,9 @@ export const isManual = (clock: Clock.Clock): boolean => "withLive" in clock && 
 class ClockWatch {
   readonly work: RealWork = new RealWork({ onBegun: (type) => this.#onBegun(type), claim: () => this.#claim() })
   /**
-   * The id of the fiber that was last passed to `keepPace`: `whileTimePasses` advances the clock
-   * until that fiber ends. Fibers with lower ids are older and belong to the test, so the clock
-   * doesn't wait for their real timers.
+   * The id of the fiber that `TestCluster.whileTimePasses` has last passed to `keepPace`. That
+   * function advances the clock until the fiber ends. Fibers with lower ids are older and belong to
+   * the test, so the clock doesn't wait for their real timers.
    */
   passingId = Infinity
   /**
@@ -108,9 +109,9 @@ export const keepPace = (ms: number, fiber: AnyFiber): Effect.Effect<void> =>
   })
 
 /**
- * Watches the current clock for real work and stalls until the scope closes. Returns a client that
- * counts its calls, so that a finished call counts as progress and the stall warning can mention a
- * pending one.
+ * Watches the current clock for real work and stalls until the scope closes. Returns a copy of
+ * `client` that counts its calls. A finished call counts as progress, and the warning about a stall
+ * says whether a call is pending.
  */
 export const watch = <C extends RaftClient["Service"]>(client: C): Effect.Effect<C, never, Scope.Scope> =>
   Clock.clockWith((clock) => {

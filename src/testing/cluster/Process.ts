@@ -23,8 +23,8 @@ type Outer = {
  *
  * **Details**
  *
- * A process can be paused, as by SIGSTOP: it runs nothing while time goes on, and everything that
- * arrives waits. Its clocks can jump, and can run at another rate than the test's. `TestCluster`
+ * A process can be paused, as by SIGSTOP: time goes on, but its timers and incoming messages wait
+ * until it resumes. Its clocks can jump, and can run at another rate than the test's. `TestCluster`
  * has one process for each node, in `processes`.
  *
  * @category models
@@ -34,8 +34,8 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
   readonly executionMode = "async" as const
   readonly clock: Clock.Clock
   /**
-   * Like `clock`, but this one keeps running during skipped idle time (`IdleTime.ts`), for both
-   * readings and sleeps.
+   * Like `clock`, but its time and its sleeps go on while an idle cluster skips time
+   * (`IdleTime.ts`). The monotonic time of `clock` stands still then.
    */
   readonly unskippedClock: Clock.Clock
   readonly #outer: Outer
@@ -149,8 +149,7 @@ export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatch
   }
 
   /**
-   * Moves the monotonic clock ahead by `ms`, which must not be negative, as if the clock made up
-   * for lost time.
+   * Makes the monotonic clock and the wall clock jump ahead by `ms`, which must not be negative.
    */
   jump(ms: number): void {
     this.#rebase()

@@ -30,7 +30,9 @@ export interface Program {
    */
   readonly stateMachineOf: (options: Options, checked: ServerOptions.Checked) => Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
-  /** Deletes the files of a node that is down. Absent if the nodes have none. */
+  /**
+   * Deletes the SQL database files of a node that is down. Absent if the cluster has no databases.
+   */
   readonly deleteFiles?: ((id: NodeId) => void) | undefined
   /**
    * Begins the SQL migrations, through `migrator` if it is given, and otherwise through `client`.

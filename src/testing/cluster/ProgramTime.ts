@@ -19,7 +19,10 @@ import { type Claim, claimWhile } from "./real-work/RealOperations.ts"
 import { realWaitMsMax, warnOfLongWait } from "./real-work/RealWork.ts"
 import { type Pace, patienceMs, type SimulatedTime } from "./SimulatedTime.ts"
 
-/** How long the clock keeps moving after a request, so that its effects arrive, in milliseconds. */
+/**
+ * How long the clock keeps moving after the last request has ended, in milliseconds. This gives the
+ * request's consequences time to arrive.
+ */
 const echoMs = 50
 
 /**
@@ -28,16 +31,16 @@ const echoMs = 50
 const requestsMs = 6000
 
 /**
- * If requests are under way while the program does real work, the clock may advance by this many
- * milliseconds at once. After that, it moves no faster than real time. This head start lets an
- * election finish while a test waits only briefly, in real time, for its workers. It is shorter
- * than the time after which an idle SQL transaction loses the write lock.
+ * While the program does real work and requests are under way, the clock gets a head start of this
+ * many milliseconds. Beyond that, it moves no faster than real time. The head start lets an
+ * election finish even if the test gives its job workers only a brief real wait. It must stay below
+ * the time after which an idle SQL transaction loses the write lock.
  */
 const headStartMs = 500
 
 /**
- * How long the clock waits, in real milliseconds, for a callback that has begun no visible
- * operation but may be waiting for a worker thread.
+ * How long the clock waits, in real milliseconds, for a callback that has begun no I/O or real
+ * timer, but may be waiting for a worker thread.
  */
 const threadMsMax = 200
 
@@ -48,8 +51,9 @@ const threadMsMax = 200
 const hasThreads = (): boolean => isMainThread && process.getActiveResourcesInfo().includes("MessagePort")
 
 /**
- * The shortest and the longest step by which the test's fake timers are advanced. Between these
- * limits, a step is a tenth of the time since the program's last action.
+ * The shortest and the longest step of the clock if the test also uses fake timers, which `tick`
+ * advances after each step. Between these limits, a step is a tenth of the time since the program's
+ * last action.
  */
 const stepMsMin = 10
 const stepMsMax = 60_000
@@ -62,11 +66,11 @@ const advice = "Only calls move the clock, each by up to a minute. "
 
 /** A callback of the program that has not ended. */
 interface Callback {
-  /** The number of Titan's promises that it awaits. */
+  /** The number of Titan's promises that the callback awaits. */
   waits: number
   /**
-   * How many of `waits` are sleeps. They are counted apart, because a callback may use a sleep as
-   * the time limit for real work.
+   * How many of `waits` are calls of `clock.sleep`. They are counted apart, because a callback may
+   * race a sleep against real work, as a time limit. The clock must then still wait for that work.
    */
   sleeps: number
   /** Says whether the callback has begun real input or output since it last awaited Titan. */
@@ -110,8 +114,8 @@ const onAwaited = <A>(promise: Promise<A>, listener: () => void): Promise<A> => 
 
 export class ProgramTime implements Pace {
   /**
-   * The first error that `tick`, the test's function that advances fake timers, has thrown, as a
-   * defect. It throws if a fake timer's callback does.
+   * A defect with the first error that `tick` has thrown. `tick` is the test's function that
+   * advances its fake timers, and it throws if a fake timer's callback throws.
    */
   tickFailure: Effect.Effect<never> | undefined
   readonly #time: SimulatedTime
@@ -280,7 +284,10 @@ export class ProgramTime implements Pace {
     })
   }
 
-  /** Runs a callback of the program, which may be the work of `call`. */
+  /**
+   * Runs a callback of the program. `call` is the API call that runs the callback, if there is one,
+   * such as a call that runs work under a lock.
+   */
   async run<A>(work: () => Promise<A> | A, call: Call = {}): Promise<A> {
     const callback: Callback = call.callback = {
       waits: 0,
@@ -304,8 +311,9 @@ export class ProgramTime implements Pace {
   }
 
   /**
-   * Runs the function of `realWork`. Its time doesn't count towards the two real seconds for which
-   * the clock waits for the surrounding callback.
+   * Implements `titan.realWork`: runs `work` while the clock waits for it. The clock normally waits
+   * at most `realWaitMsMax` for a callback's real work. If a callback calls this method, that limit
+   * restarts when `work` ends.
    */
   async realWork<A>(work: () => PromiseLike<A> | A): Promise<A> {
     const callback = this.#owner()
@@ -372,8 +380,8 @@ export class ProgramTime implements Pace {
     for (const [transaction, endMs] of this.#turns) {
       if (endMs > this.#time.nowMs) continue
       this.#turns.delete(transaction)
-      // A call may wait behind several idle transactions, so its time limit restarts when one
-      // expires.
+      // This transaction has expired. An awaited call may be waiting for the write lock behind
+      // several idle transactions, so restart each call's time limit.
       for (const [call, untilMs] of this.#awaited) this.#awaited.set(call, Math.max(untilMs, endMs + patienceMs))
     }
     const ms = this.#time.clock.currentTimeMillisUnsafe() - this.#tickedMs
@@ -384,7 +392,8 @@ export class ProgramTime implements Pace {
       ticked.catch(() => {})
       throw new TypeError("tick must not be asynchronous; use vi.advanceTimersByTime")
     } catch (error) {
-      // Don't throw here, because tests may restore the real timers before they close the cluster.
+      // Keep the error instead of throwing it. `tick` may also throw because a test has restored
+      // the real timers before it closes the cluster, and the clock must still move then.
       this.tickFailure ??= Effect.die(error)
     }
   }

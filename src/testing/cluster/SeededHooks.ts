@@ -31,7 +31,10 @@ export const seededHooks = (draws: Draws, pid = 1): TestHooks.TestHooks => {
   }
 }
 
-/** Makes a client that has `hooks`, and whose pauses between attempts come from `draws`. */
+/**
+ * Builds a client with `make` and attaches `hooks` to it. The client's random numbers, such as the
+ * pauses between retries, come from `draws`.
+ */
 export const seededClient = <C extends object, R>(
   make: Effect.Effect<C, never, R>,
   hooks: TestHooks.TestHooks,

@@ -64,7 +64,8 @@ const checking = Effect.fnUntraced(function*(options: Partial<Options>): Effect.
 
 /**
  * Checks the options, and throws the `SettingsError` that a server would fail with. The checks run
- * in a fiber of their own. In the caller's fiber, their operations would shift the points at which
- * it yields, and so change the run of every seed.
+ * in a fiber of their own, because a fiber yields after a fixed number of operations. Extra
+ * operations in the caller's fiber would shift its yields, and so change the run that each seed
+ * produces.
  */
 export const check = (options: Partial<Options>): Checked => Effect.runSync(checking(options))

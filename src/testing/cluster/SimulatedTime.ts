@@ -2,8 +2,8 @@
  * The clock and the scheduler of `TestCluster.layer`. The clock is a `TestClock` that also moves by
  * itself, when no fiber can run:
  *
- * - as far as a request to the cluster needs, and otherwise
- * - up to `patienceMs` after the test has last run or written anything.
+ * - while a request to the cluster is pending, as far as the request needs;
+ * - otherwise, up to `patienceMs` after one of the test's fibers last ran or a write succeeded.
  *
  * The clock waits for the program's *real work*: I/O and timers outside the simulation (see
  * docs/reference/test-clusters.md). Fibers run in the order in which they became ready, so a run
@@ -39,8 +39,8 @@ export const patienceMs = 60_000
 const finishMsMax = 20
 
 /**
- * During real work, the clock stands still for this many real milliseconds even if a request is
- * pending, so that short work doesn't change a run.
+ * During real work, a pending request lets the clock move at the speed of real time, but only after
+ * this many real milliseconds. So short work doesn't change the course of a run.
  */
 const stillMs = 250
 
@@ -50,7 +50,10 @@ const stillMs = 250
  */
 const sliceMs = 100
 
-/** The most steps in one `#turn`. The real time is checked between two turns. */
+/**
+ * The most steps in one `#turn`. The limit is needed because `sliceMs` is checked only between
+ * turns.
+ */
 const turnStepsMax = 64
 
 const stallWarning = (sleepMs: number | undefined): string =>
@@ -65,8 +68,8 @@ const longJumpWarning = "TestClock.setTime passes every night since the clock's 
   + "To begin at a date, give TestCluster.layer the option startTime."
 
 /**
- * The simulated clock that waits for a fiber's real work. Within `withLive` the value is "live",
- * and no clock waits for the fiber's work.
+ * The `SimulatedTime` that waits for the current fiber's real work. Within `withLive` the value is
+ * "live", and no clock waits for that work.
  */
 export const WatchingClock = Context.Reference<object | "live" | undefined>("titan/testing/WatchingClock", {
   defaultValue: () => undefined
@@ -93,7 +96,7 @@ export interface Pace {
    * work, such as I/O.
    */
   holdsClock(): boolean
-  /** Returns the simulated time that may pass in `realMs` of real work. */
+  /** Returns how much simulated time may pass once the clock has waited `realMs` for real work. */
   allowedMs(realMs: number): number
   onBegun(type: string): void
   /**
@@ -105,7 +108,10 @@ export interface Pace {
   wakesBefore(atMs: number): boolean
   /** Returns whether a callback or a transaction waits for something other than Titan. */
   waitsElsewhere(): boolean
-  /** Returns whether a callback that has done real work may be waiting for more. */
+  /**
+   * Returns whether a callback that has done real work may be waiting for more, such as the next
+   * server-sent event.
+   */
   isReading(): boolean
   onMoved(): void
   /**
@@ -118,7 +124,7 @@ export interface Pace {
 export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher {
   readonly executionMode = "async" as const
   readonly clock: TestClock
-  /** Returns whether the cluster needs another moment to deliver what it has committed. */
+  /** Returns whether followers still need a moment to apply what the leader has committed. */
   isFinishing: Effect.Effect<boolean> = Effect.succeed(false)
   pace: Pace | undefined
   /** The monotonic time. */
@@ -138,7 +144,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   readonly #firstId: number
   #latest: AnyFiber | undefined
   /**
-   * For each fiber, true if it belongs to the test: it was not started by this scheduler's tasks.
+   * For each fiber that has run, true if it belongs to the test and not to the cluster. A fiber
+   * belongs to the test if it is older than this clock, or first ran outside of a `#turn`.
    */
   readonly #isOfTest = new WeakMap<AnyFiber, boolean>()
   readonly #promised = new PromiseWaits((fiber) => fiber.getRef(WatchingClock) === this)
@@ -171,8 +178,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   #isInTurn = false
   #sliceEndMs = 0
   /**
-   * True once the hook for resolved promises has fired. It is false after `close`, and in runtimes
-   * without such hooks.
+   * True if `async_hooks` reports resolved promises, so that `#hasMicrotasks` can be trusted. It is
+   * false before the first report, after `close`, and in runtimes without such hooks.
    */
   #seesPromises = false
   #hasMicrotasks = false
@@ -211,8 +218,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
       this.pace?.onBegun(type)
       return true
     }
-    // Track only the waits of fibers inside the cluster's layer. For a fiber outside of it, this
-    // clock would not see the wait end.
+    // Track a wait only if the fiber runs inside `TestCluster.layer`. Other fibers don't use this
+    // scheduler, so it would not see their waits end.
     const watching = fiber.getRef(WatchingClock)
     // A `nextTick` is not a wait: a Node stream schedules one even if no data ever arrives.
     if (watching === this && this.#isOfTest.has(fiber) && type !== "TickObject") this.#promised.begin(fiber)
@@ -280,7 +287,8 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
 
   /**
    * Runs one turn of the scheduler: a series of steps, each of which runs the ready tasks or moves
-   * the clock. The turn ends early when a step leaves promise callbacks for Node to run.
+   * the clock. The turn ends early if a step may have queued promise callbacks, so that Node runs
+   * those before the next step.
    */
   readonly #turn = (): void => {
     // If `process.nextTick` callbacks are pending, take no step in this turn, so that they run
@@ -334,9 +342,10 @@ export class SimulatedTime implements Scheduler.Scheduler, Scheduler.SchedulerDi
   }
 
   /**
-   * Returns true if real work is detected, in a fiber's promise, a callback of the program, or an
-   * operation of Node. Each detector gives up two seconds after it first reports work. All three
-   * are asked every time, so that their time limits overlap instead of adding up.
+   * Returns true if any of three detectors finds real work: a promise that a fiber awaits, a
+   * callback of the program, or an operation of Node. Each detector gives up two seconds after it
+   * first reports work. All three are asked every time, so that their time limits overlap instead
+   * of adding up.
    */
   #detectsWork(): boolean {
     const isPromised = this.#promised.holdsClock()

@@ -13,7 +13,10 @@ interface Watched {
   readonly work: RealWork
   /** Returns a number that changes while the test goes on. */
   readonly progress: () => number
-  /** Says what waits and how to move the clock, if anything waits. */
+  /**
+   * Returns the warning, which says what is waiting and how to move the clock. Returns `undefined`
+   * if no warning is needed.
+   */
   readonly explain: () => string | undefined
 }
 
@@ -41,7 +44,8 @@ export const watch = ({ explain, progress, work }: Watched): () => void => {
     if (quietChecks === quietChecksMax) warn()
     checkLater()
   }
-  // Run before the listener of `node:test`, which ends the test and so closes its cluster.
+  // Prepend the listener, so that it runs before the `beforeExit` listener of `node:test`. That
+  // listener ends the test, which closes the cluster and stops this watch.
   if (warners.size === 0) process.prependListener("beforeExit", warnAll)
   warners.add(warn)
   checkLater()

@@ -8,7 +8,8 @@ import type * as Scope from "effect/Scope"
 import { Unexpected } from "./Expect.ts"
 
 /**
- * A service breaks its contract. `message` has the name of the check, and its finding.
+ * The error of a check that finds that a service breaks its contract. `message` names the check
+ * and says what went wrong.
  *
  * @category errors
  * @since 0.3.0
@@ -26,9 +27,9 @@ export class ContractViolated extends Schema.TaggedError<ContractViolated>()("Co
  */
 export interface Check {
   readonly name: string
-  /** The part of the contract, such as "log" or "delivery". */
+  /** The part of the contract that the check covers, such as "log" or "delivery". */
   readonly group: string
-  /** Runs in real time, even under `TestClock`. */
+  /** Runs the check in real time, even under `TestClock`. */
   readonly run: Effect.Effect<void, ContractViolated>
 }
 

@@ -17,8 +17,8 @@ export const heartbeat = (round: number): Message => ({
 const everyByte = Uint8Array.from({ length: 256 }, (_, i) => i)
 
 /**
- * A configuration in the middle of a joint change. One server is named after a property that every
- * object has, to catch code that uses a plain object as a map.
+ * A configuration in the middle of a joint-consensus change. One server is named `__proto__`, to
+ * catch code that uses a plain object as a map.
  */
 export const jointConfiguration = Configuration.make({
   voters: ["n1", "n2", "n3"],
@@ -59,8 +59,8 @@ const snapshot: Snapshot = {
 const answerChunk = { _tag: "InstallSnapshotResponse", term: 3, last: snapshot.last } as const
 
 /**
- * Messages of every kind. No field has a value that a decoder could use as a default, so a field
- * that gets lost is noticed.
+ * Messages of every kind. Each field occurs with a value that a decoder would not use as a default,
+ * so that a check notices a field that gets lost.
  */
 export const everyMessage: ReadonlyArray<PeerMessage> = [
   { _tag: "RequestVote", term: 4, last: { term: 3, index: 12 }, isTransfer: true },
@@ -99,13 +99,13 @@ export const everyMessage: ReadonlyArray<PeerMessage> = [
 ]
 
 /**
- * Returns piece `number` of a snapshot. Each of its bytes differs from the same byte in the
- * neighboring pieces.
+ * Returns the message with piece `number` of a snapshot, `bytes` bytes long. Neighboring pieces
+ * differ at every offset, so that a check notices if one overwrites another.
  */
 export const chunk = (number: number, bytes: number): InstallSnapshot => ({
   _tag: "InstallSnapshot",
   term: 3,
-  // Use a small configuration, so that the size of a piece is little more than its bytes.
+  // Use a small configuration, so that the encoded message is little larger than `bytes`.
   snapshot: { ...snapshot, configuration: Configuration.ofVoters(["n1", "n2", "n3"]) },
   offset: number * bytes,
   bytes: Uint8Array.from({ length: bytes }, (_, i) => (i * 7 + number) % 256)

@@ -29,7 +29,10 @@ export const writeOf = (entries: ReadonlyArray<Entry>, hardState?: HardState, in
   entries
 })
 
-/** Converts entries to text, so that payloads compare equal whatever array holds their bytes. */
+/**
+ * Converts entries to text, so that a payload in a `Buffer` equals the same bytes in a
+ * `Uint8Array`.
+ */
 export const plain = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> =>
   entries.map(({ index, payload, term }) =>
     `${index}:${term}:${

@@ -23,7 +23,10 @@ export { type Check, ContractViolated } from "./Check.ts"
  * @since 0.3.0
  */
 export interface Options {
-  /** The number of random walks through writes, snapshots and restarts. Default: 4. */
+  /**
+   * The number of checks that run a random sequence of writes, snapshots and restarts, each with
+   * its own seed. They form the group "walks". Default: 4.
+   */
   readonly seeds?: number | undefined
   /** The time limit of each check. Default: 20 seconds. */
   readonly timeout?: Duration.Input | undefined
@@ -35,11 +38,13 @@ export interface Options {
  * **Details**
  *
  * `create` returns the layer of a new, empty storage for `owner`. Building that layer again must
- * open the same storage again. If the storage lacks an optional method, its checks pass.
+ * open the same storage again. If the storage lacks an optional method, the checks of that method
+ * pass.
  *
  * **Gotchas**
  *
- * The checks close a storage before they reopen it, so they don't notice a missing sync.
+ * The checks close a storage cleanly before they reopen it. They simulate no crash, so they don't
+ * notice a missing `fsync`.
  *
  * **Example** (Checking the storage in memory)
  *

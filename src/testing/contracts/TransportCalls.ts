@@ -14,8 +14,8 @@ import type { Inbound, PeerMessage, Transport } from "../../services/Transport.t
  */
 export interface Harness {
   /**
-   * Starts the transport of `n1`, `n2` or `n3` until the scope closes. Starting it again restarts
-   * that server.
+   * Starts the transport of server `id`, which is `n1`, `n2` or `n3`. The transport runs until the
+   * scope closes. A check simulates a restart by starting the same `id` again.
    */
   readonly start: (id: NodeId) => Effect.Effect<Transport["Service"], never, Scope.Scope>
   /**
@@ -36,7 +36,10 @@ export const listen = Effect.fnUntraced(function*(transport: Transport["Service"
 export const takeUntil = (events: Queue.Dequeue<Inbound>, wanted: (event: Inbound) => boolean) =>
   Queue.take(events).pipe(Effect.repeat({ until: wanted }))
 
-/** Sends `message` repeatedly, as Raft does, until a message arrives. */
+/**
+ * Sends `message` repeatedly, as Raft does, until any message appears in `events`. Returns that
+ * event.
+ */
 export const sendUntilReceived = Effect.fnUntraced(function*(
   transport: Transport["Service"],
   to: NodeId,

@@ -13,8 +13,8 @@ import * as Schema from "effect/Schema"
 import { Revision } from "../../layers/kv/model/Limits.ts"
 
 /**
- * The answer to a request, with values as text. A refusal changes nothing and is recorded as `ok:
- * false` without an output.
+ * The store's answer to a request, with values as text. A request that fails without taking effect
+ * has no `Output`, and is recorded with `ok: false`.
  *
  * @category schemas
  * @since 0.1.0

@@ -1,4 +1,7 @@
-/** A simple model of idempotency keys, against which tests check the real `KeyTable.ts`. */
+/**
+ * A simple model of idempotency keys, against which tests check the real `KeyTable.ts`. The reply
+ * to a command with such a key is kept for `keepMs`, so that a retry gets the same reply.
+ */
 import * as KeyEntries from "../../services/machine/encoding/KeyEntries.ts"
 import { hexadecimal } from "../Values.ts"
 
@@ -8,7 +11,7 @@ export interface Key {
   readonly keepMs: number
 }
 
-/** Returns `undefined` for a command without a key. */
+/** Returns the idempotency key of an encoded command, or `undefined` if it has none. */
 export const keyIn = (command: Uint8Array): Key | undefined =>
   KeyEntries.isKeyed(command)
     ? {

@@ -12,8 +12,8 @@ import * as Linearizability from "./Linearizability.ts"
 
 type Stored = {
   /**
-   * The key's value, or `undefined` if no read in the history returned it. Such values need not be
-   * told apart.
+   * The key's value, or `undefined` if no read in the history returned it. The model treats all
+   * such unread values as equal.
    */
   readonly value: string | undefined
   /**
@@ -33,11 +33,12 @@ type Stored = {
 export interface State {
   /**
    * The key's highest revision so far, counting only revisions that some answer in the history
-   * shows. `Evidence` tells which of those revisions must follow it.
+   * shows. `Evidence` tells which of the shown revisions must come next.
    */
   readonly last: number
   /**
-   * The lowest possible revision of the key's last mutation. It is exact if that revision is known.
+   * A lower bound on the revision of the key's last mutation (a put or a delete). If that revision
+   * is known, `floor` equals it.
    */
   readonly floor: number
   /** `undefined`: the key does not exist. */
@@ -81,9 +82,10 @@ type Shown = {
  *
  * **Details**
  *
- * With this, the search abandons an order at the write that is wrong, rather than at a read long
- * after it. Mutations take effect in the order of their revisions, and a read tells which version a
- * write must have left.
+ * `Linearizability.check` searches for an order of the requests that explains their answers. With
+ * this evidence, it abandons a wrong order at the misplaced write, rather than at a much later
+ * read. That works because mutations take effect in the order of their revisions, and a read tells
+ * which version a write must have left.
  *
  * @category models
  * @since 0.1.0
@@ -93,9 +95,9 @@ export type Evidence = ReadonlyMap<number, Shown>
 const noEvidence: Evidence = new Map()
 
 /**
- * Returns the state after a mutation that left `item` at `revision`. Returns `undefined` if the
- * evidence excludes that: the revision doesn't directly follow `last` among those that answers
- * show, or a read saw another version at it.
+ * Returns the state after a mutation that left `item` at `revision`. Returns `undefined` if
+ * `evidence` rules that out. That happens if the answers show `revision`, but not as the next one
+ * after `last`, or if a read saw another version at `revision`.
  */
 const settled = (evidence: Evidence, last: number, revision: number, item: Stored | undefined): State | undefined => {
   const shown = evidence.get(revision)
@@ -125,8 +127,9 @@ const admitted = (evidence: Evidence, state: State, { expected }: Input): State 
   expected === null ? state : pinned(evidence, state, expected)
 
 /**
- * Returns the state after a mutation at `revision`, which must be higher than the one before. An
- * unknown revision is at least one higher.
+ * Returns the state after a mutation at `revision`, or `undefined` if that is impossible. The
+ * revision must be higher than that of the previous mutation. If `revision` is unknown, the state's
+ * `floor` rises by one.
  */
 const mutated = (
   evidence: Evidence,
@@ -236,12 +239,14 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
     return next === undefined ? [] : [next]
   },
   keyOf: stateKey,
-  // The floor is the rank, because a state with a lower floor allows more continuations, and each
-  // mutation raises all floors alike. If the revision is known, the floor equals it.
+  // Of two states that differ only in `floor`, the one with the lower floor allows every
+  // continuation that the other allows, as `rank` requires. That stays true, because each mutation
+  // raises both floors alike.
   rank: ({ floor }) => floor,
   // An answer that reports no mutation counts as a read, which the search puts at the earliest
-  // possible point of the order. A later point gains nothing: an answer that shows a revision is
-  // impossible after the next mutation, and one that shows a missing key never changes the state.
+  // possible point of the order. Trying later points would gain nothing. An answer that shows a
+  // revision is impossible after the next mutation, and an answer `Missing` leaves the state
+  // unchanged wherever it is put.
   isRead: (_, output) => output._tag !== "Written" && output._tag !== "Deleted",
   isOver: ({ floor }, { expected }) => expected !== null && expected > 0 && expected < floor,
   inputKey: ({ expected, isRead, op, value }) => `${op} ${expected ?? "-"}${isRead ? ` ${value ?? ""}` : ""}`,
@@ -256,10 +261,10 @@ type Operation = Linearizability.Operation<Input, Output>
  *
  * **Details**
  *
- * Two conclusions are drawn from the values, and both are exact:
+ * The conversion simplifies the search in two ways, neither of which changes the verdict:
  * - If a read returned the value of a put of unknown outcome, and no other put wrote that value,
  *   the put took effect before the read returned, at the revision that the read shows.
- * - Values that no read returned need not be told apart.
+ * - All values that no read returned are treated as equal.
  *
  * **Example** (A write without an answer, confirmed by a read)
  *
@@ -362,16 +367,18 @@ const requestText = ({ call, client, key, op, output }: Recorded): string =>
   + `(${output === null ? "no answer" : outcomeText(output)})`
 
 /**
- * The most findings that are listed for one property. A broken clock would otherwise list the whole
- * history.
+ * The most problems that `revisionFindings` lists. If the history was recorded with a broken clock,
+ * nearly every request would otherwise be listed.
  */
 const findingsMax = 10
 
 /**
- * Checks the revisions, which are positions in one log of all keys. No two mutations have the same
- * revision. A mutation that is called after an answer has shown a revision has a higher one.
- * `Missing` shows the revision of the store's last mutation, which is not lower than any revision
- * shown before the read was called.
+ * Checks the revisions across keys, since they are positions in one log:
+ *
+ * - No two mutations have the same revision.
+ * - A mutation's revision is higher than every revision that was answered before its call.
+ * - The revision of an answer `Missing` is at least as high as every revision that was answered
+ *   before its call, because it is that of the store's last mutation.
  */
 const revisionFindings = (history: ReadonlyArray<Recorded>): ReadonlyArray<string> => {
   const findings: Array<string> = []
@@ -408,8 +415,8 @@ const revisionFindings = (history: ReadonlyArray<Recorded>): ReadonlyArray<strin
 }
 
 /**
- * The state limit for each search in `explain`. If a search exceeds it, the history up to that
- * moment counts as linearizable.
+ * The most states that each search in `explain` visits. If a search gives up, the prefix of the
+ * history that it examined counts as linearizable.
  */
 const explanationStatesMax = 20_000
 
@@ -426,8 +433,8 @@ const knownAt = (records: ReadonlyArray<Recorded>, ns: number): ReadonlyArray<Re
 
 /**
  * Explains the first wrong answer. Every prefix of a linearizable history is linearizable, so
- * bisection finds the earliest moment at which this one is not. The answers given at that moment
- * are the ones in doubt, so they are left out of the evidence that they are checked against.
+ * bisection finds the earliest moment at which `records` stop being linearizable. The answers given
+ * at that moment are in doubt, so the final search takes its `Evidence` only from earlier answers.
  */
 const explain = (records: ReadonlyArray<Recorded>): string | undefined => {
   const options = { statesMax: explanationStatesMax }
@@ -465,15 +472,18 @@ const checkKey = (records: ReadonlyArray<Recorded>, options: Linearizability.Opt
  *
  * **Details**
  *
- * Findings are `Linearizability (key …): …` with an explanation of several lines, `Revisions rise:
- * …`, and `Undecided (key …): …`. The last one means that the search gave up. That is a failure
- * too: use a shorter history or fewer clients.
+ * Each problem is a text that begins in one of three ways:
+ * - `Linearizability (key …)`: no order of the key's requests explains their answers.
+ * - `Revisions rise`: two mutations share a revision, or a later request shows too low a revision.
+ * - `Undecided (key …)`: the search gave up. That is a failure too: use a shorter history or fewer
+ *   clients.
  *
  * **Gotchas**
  *
- * The store must be empty when the history begins. Write each value only once: a read then
- * identifies its write, and thousands of requests with a hundred of unknown outcome take
- * milliseconds. If values are written repeatedly, a long history may stay undecided.
+ * The store must be empty when the history begins. Write each value only once, so that a read
+ * identifies its write. Checking thousands of requests then takes milliseconds, even if a hundred
+ * of them have an unknown outcome. If values are written repeatedly, a long history may stay
+ * undecided.
  *
  * **Example** (A read that misses a write)
  *

@@ -5,11 +5,13 @@
  * objects", 1990).
  *
  * The search is the algorithm of Wing & Gong ("Testing and verifying concurrent objects", 1993)
- * with two additions by Lowe ("Testing for linearizability", 2017): it remembers the pairs
- * (operations placed, state) that lead nowhere, and keeps the events in a list with undo.
- * Operations of unknown outcome stay concurrent with everything after them. To *place* an operation
- * is to append it to the order that the search is building. These rules keep the search short,
- * without changing its verdict:
+ * with two additions by Lowe ("Testing for linearizability", 2017). To *place* an operation is to
+ * append it to the order that the search is building. A *pair* is a set of placed operations with
+ * the state that they lead to. Lowe's additions are to remember the pairs that lead nowhere, and to
+ * keep the calls and returns in a linked list with undo.
+ *
+ * Operations of unknown outcome stay concurrent with everything after them. These rules keep the
+ * search short, without changing its verdict:
  *
  * 1. Operations of unknown outcome need not be placed, so they are placed only right before an
  *    operation of known outcome. The search tries short sequences of them first.
@@ -17,7 +19,7 @@
  *    placed, because that visit had at least the same ways to continue.
  * 3. Operations of unknown outcome with equal `inputKey` are interchangeable, so they are placed in
  *    the order of their calls.
- * 4. A read that is possible now is placed now.
+ * 4. A read that can be placed next is placed at once, without trying the alternatives.
  *
  * Check a whole store key by key: linearizability is local (Herlihy & Wing, theorem 1), and the
  * search is exponential in the number of overlapping operations. The same operations always have
@@ -59,17 +61,21 @@ export interface Model<S, I, O> {
    * the outcome allows several.
    */
   readonly apply: (state: S, input: I, output: O | undefined) => ReadonlyArray<S>
-  /** Equal states have equal keys. States with equal keys differ at most in `rank`. */
+  /**
+   * Returns a key by which the search recognizes a state that it has visited. Equal states must
+   * have equal keys, and states with equal keys may differ only in `rank`.
+   */
   readonly keyOf: (state: S) => string
   /**
-   * Compares states with equal keys: everything that may follow the state of higher rank may also
-   * follow the one of lower rank. Default: 0.
+   * Orders the states that have the same `keyOf`, so that the search can skip some. Every sequence
+   * of operations that may follow the state of higher rank must also be possible after the state of
+   * lower rank. Default: 0.
    */
   readonly rank?: (state: S) => number
   /**
-   * Returns true only for operations that merely observe. If such an operation is possible and
-   * leaves the state as it is, it may be placed at once, because an order that places it later
-   * explains no more. `apply` must then return the very state it was given. Default: false.
+   * Returns true only for operations that merely observe the state. If `apply` accepts such an
+   * operation and returns the same state object, the search places the operation at once. Placing
+   * it later would explain no more answers. Default: false.
    */
   readonly isRead?: (input: I, output: O) => boolean
   /**
@@ -80,8 +86,8 @@ export interface Model<S, I, O> {
    */
   readonly isOver?: (state: S, input: I) => boolean
   /**
-   * Inputs with equal keys have the same effect in every state. Default: only inputs that are the
-   * same value.
+   * Returns a key for an input. Inputs with equal keys must have the same effect in every state.
+   * Default: the input itself, with objects compared by identity.
    */
   readonly inputKey?: (input: I) => string
   /** Formats an operation for explanations. Default: JSON. */
@@ -104,7 +110,7 @@ export type Verdict<I, O> =
   | { readonly _tag: "Linearizable"; readonly order: ReadonlyArray<Operation<I, O>> }
   | {
     readonly _tag: "NotLinearizable"
-    /** A text of several lines for people: the end of `placed`, and `stuck`. */
+    /** A table for people to read, with the last operations of `placed` and those of `stuck`. */
     readonly explanation: string
     /** The longest order found for a prefix of the history. */
     readonly placed: ReadonlyArray<Operation<I, O>>
@@ -139,7 +145,10 @@ const statesMaxDefault = 500_000
  */
 interface Reached<S, I, O> {
   readonly state: S
-  /** How many operations of unknown outcome the sequence uses, for each group of equal inputs. */
+  /**
+   * For each group of interchangeable operations of unknown outcome (rule 3 in the file's header),
+   * how many of them the sequence has placed.
+   */
   readonly used: ReadonlyArray<number>
   readonly before: Reached<S, I, O> | undefined
   readonly operation: Operation<I, O> | undefined
@@ -285,16 +294,17 @@ const isCovered = (less: ReadonlyArray<number>, cost: ReadonlyArray<number>): bo
 const rememberedMax = 100
 
 /**
- * The pairs (operations placed, state) that the search has reached, with their costs. A cost lists
- * how many operations of unknown outcome were used to reach the pair (rule 2 in the file's header).
+ * The pairs (operations placed, state) that the search has reached, each with the costs of its
+ * visits. A *cost* is an array that counts the operations of unknown outcome that the visit had
+ * placed, by group, and ends with the state's rank. See rule 2 in the file's header.
  */
 class Visited {
   count = 0
   private readonly costs = new Map<string, Array<ReadonlyArray<number>>>()
 
   /**
-   * Records that the search has reached the pair `key` at `cost`. Returns false if a remembered
-   * visit cost no more, so that the search can skip this one.
+   * Records that the search has reached the pair `key` at `cost`, and returns true. Returns false
+   * if an earlier visit cost no more in every element, so that the search can skip this visit.
    */
   admits(key: string, cost: ReadonlyArray<number>): boolean {
     const known = this.costs.get(key)

@@ -94,7 +94,10 @@ class Judge<S, C, R, Q, A> {
     }
   }
 
-  /** Reports an `apply` that always throws, because such a run checks nothing. */
+  /**
+   * Reports that the reducer's `apply` has thrown for every command, with this command's error as
+   * an example. Such a run would otherwise pass without checking anything.
+   */
   #explainFailure({ id, index, term }: Applied): void {
     const { commands, format, reducer } = this.#options
     const command = commands.get(id) as C
@@ -170,8 +173,9 @@ class Judge<S, C, R, Q, A> {
   }
 
   /**
-   * Checks a read. Returns the first position from `floor` on at which the query gives the recorded
-   * answer. The first is best, because a later one would leave fewer positions for later requests.
+   * Checks a read. Returns the first log position from `floor` on at which the query gives the
+   * recorded answer. Later requests must take effect at or after that position, so choosing the
+   * first one rules out the fewest correct histories.
    */
   #read(recorded: Recorded<C, R, Q, A>, query: Q, floor: Seen): number {
     const { outcome } = recorded

@@ -13,17 +13,22 @@ export interface Applied {
   readonly index: LogIndex
   readonly term: Term
   readonly id: number
-  /** The leader's time. It is present if the entry carries that time instead of a command. */
+  /**
+   * Set only if the entry carries the leader's time instead of a command. Timers fire by this time.
+   */
   readonly timeMs?: number | undefined
   /**
-   * The elapsed time by which the idempotency keys age. It is present if the entry reports that
-   * time instead of a command.
+   * Set only if the entry reports elapsed time instead of a command. The replies that are kept for
+   * idempotency keys age by this much.
    */
   readonly elapsedMs?: number | undefined
   readonly key?: Key | undefined
 }
 
-/** A command's result and events, and the state after it. A timer's command has no `id`. */
+/**
+ * A command's result and events, and the state after it. `id` is the request that proposed the
+ * command, or `undefined` if a timer fired it.
+ */
 export interface Replayed<S, R> {
   readonly index: LogIndex
   readonly state: S
@@ -33,8 +38,8 @@ export interface Replayed<S, R> {
 }
 
 /**
- * Returns `undefined` if the reducer throws. Such a command changes nothing, and its caller hears
- * that it was not applied.
+ * Runs `apply`, a call of the reducer, and returns `undefined` if it throws. On a server, a command
+ * that throws changes nothing, and its client is told that it was not applied.
  */
 export const attempted = <A>(apply: () => A, onError?: (error: unknown) => void): A | undefined => {
   try {

@@ -27,8 +27,9 @@ export class Messages {
   /** The copies of a message that were sent, by message object and then by receiver. */
   readonly #copies = new Map<PeerMessage, Map<NodeId, Array<Draft>>>()
   /**
-   * The `leaderCommit` of the last heartbeat, or the `matchIndex` of the last answer, by sender,
-   * receiver, kind and term. A message that repeats this index tells nothing new.
+   * The index in the last heartbeat (`leaderCommit`) or successful `AppendEntriesResponse`
+   * (`matchIndex`), keyed by sender, receiver, kind and term. A message that repeats this index
+   * tells its receiver nothing new.
    */
   readonly #news = new Map<string, LogIndex>()
 
@@ -80,8 +81,8 @@ export class Messages {
   }
 
   /**
-   * Records that one copy of a message has arrived or was lost. If all known copies have ended
-   * already, the network has duplicated the message, so another copy is added.
+   * Records that one copy of a message has arrived or was lost. If no known copy is still under
+   * way, the network has duplicated the message, so another copy is added.
    */
   ended(to: NodeId, message: PeerMessage, fate: Fate, atMs: number): void {
     const copies = this.#copiesOf(message, to)
@@ -95,7 +96,8 @@ export class Messages {
     if (draft === undefined) return
     draft.fate = fate
     draft.endMs = atMs
-    // No step of the core handles a piece of a snapshot, so `received` will never look it up.
+    // Forget a snapshot message to free its bytes. The Raft core doesn't receive such messages, so
+    // `received` will never look it up.
     if (isSnapshot(message)) this.#copies.delete(message)
   }
 
@@ -110,7 +112,7 @@ export class Messages {
     if (copy !== undefined) copy.receivedBy = event
   }
 
-  /** Ends the messages that are still under way. */
+  /** Returns all messages. Those that are still under way get `endMs`, the end of the run. */
   finish(endMs: number): ReadonlyArray<RecordedMessage> {
     for (const draft of this.list) if (draft.fate === "UnderWay") draft.endMs = endMs
     return this.list

@@ -52,8 +52,8 @@ const write = (html: string, file: string): string => {
 }
 
 /**
- * A default folder keeps its newest `keptMax` pictures. It also keeps all that are younger than
- * `keptMs`, because recent error messages still name them.
+ * Each of the `defaultFolders` keeps its newest `keptMax` pictures. It also keeps all that are
+ * younger than `keptMs`, because recent error messages still name them.
  */
 const keptMax = 30
 const keptMs = 3_600_000

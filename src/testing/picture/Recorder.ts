@@ -16,8 +16,9 @@ import type { Mark, RecordedCall } from "./Recording.ts"
 type Captured = ReturnType<Inspection["state"]>
 
 /**
- * Part of a `Happening` that also holds the state of a state machine. The recorder drops the oldest
- * states, because each may hold a copy of all the user's data.
+ * The field with which a `Happening` holds a captured state of the user's state machine. The
+ * recorder clears this field in the oldest happenings, because each state may hold a copy of all
+ * the user's data.
  */
 export interface WithState {
   state: Captured | undefined
@@ -109,7 +110,10 @@ export class Recorder {
     this.#snapshotBytes = this.#list.reduce((bytes, { happening }) => bytes + snapshotBytes(happening), 0)
   }
 
-  /** Records a happening with a state, in place of the oldest state if there are too many. */
+  /**
+   * Records a happening that may hold a state. If `Limits.states` states are held already, the
+   * oldest happening that has one loses its state.
+   */
   #sawState(happening: Happening & WithState): void {
     if (happening.state !== undefined) {
       const oldest = this.#withStates[this.#nextState]
@@ -184,9 +188,9 @@ export interface RecordedRun {
 }
 
 /**
- * A simulation sets this to pass its recorder to the clusters that it makes. `{ recorder: undefined
- * }` turns recording off. If the reference itself is `undefined`, each `TestCluster` creates its
- * own recorder.
+ * A simulation sets this to pass its recorder to the clusters that it makes. The value `{ recorder:
+ * undefined }` turns recording off. With the default value, `undefined`, each `TestCluster` creates
+ * its own recorder.
  */
 export const CurrentRecorder = Context.Reference<{ readonly recorder: Recorder | undefined } | undefined>(
   "titan/testing/CurrentRecorder",

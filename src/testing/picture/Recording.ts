@@ -1,7 +1,7 @@
 /**
- * The recording of a run, from which the space-time diagram is drawn. Servers, events and messages
- * refer to each other by their positions in these lists. All times are milliseconds since the
- * beginning of the run.
+ * The recording of a test run, from which its HTML picture, a space-time diagram, is drawn. Servers
+ * and events are referred to by their positions in `Recording.nodes` and `Recording.events`. All
+ * times are milliseconds since the beginning of the run.
  */
 
 /** Anything that `JSON.stringify` writes unchanged. */
@@ -34,8 +34,8 @@ export interface RecordedEvent {
   readonly marks: ReadonlyArray<Mark>
   /**
    * The values that have changed, by their path in the server's state, such as `term`, `role`,
-   * `log.17` or `machine`. `null` removes a value. All changes of a server up to an event give its
-   * state after the event.
+   * `log.17` or `machine`. `null` removes a value. To get a server's state after an event, apply
+   * the `changes` of its events in order, up to that event.
    */
   readonly changes: { readonly [path: string]: Json }
   /** The store's keys that the event concerns, so that the picture can be filtered by key. */
@@ -102,7 +102,7 @@ export interface Recording {
   } | null
   /** The command or call that repeats the run. */
   readonly replay: string | null
-  /** In the order of their times. */
+  /** The events of all servers, in order of time. */
   readonly events: ReadonlyArray<RecordedEvent>
   readonly messages: ReadonlyArray<RecordedMessage>
   readonly faults: ReadonlyArray<RecordedFault>

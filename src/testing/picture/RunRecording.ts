@@ -45,13 +45,13 @@ class Assembly {
   readonly #texts: EntryTexts
   readonly #servers = new Map<NodeId, ServerChanges>()
   /**
-   * For each message, the position of the event that sends it, or the disk write that must finish
-   * before it is sent.
+   * For each message, the position in `events` of the event that sends it. For a message that waits
+   * for a disk write, the value is that write's `Persist` command instead.
    */
   readonly #senders = new Map<PeerMessage, number | Persist>()
   readonly #synced = new Map<Persist, number>()
   readonly #lastEvents = new Map<NodeId, number>()
-  /** The event in which any state machine first applied an entry. */
+  /** For each log index, the position of the event in which any node first applied that entry. */
   readonly #firstApplied = new Map<LogIndex, number>()
   /** The latest event in which each state machine has applied commands. */
   readonly #applied = new Map<NodeId, Draft>()
@@ -91,8 +91,8 @@ class Assembly {
     if (state !== undefined) Object.assign(changes, server.machine(state))
     const applied = this.#applied.get(node)
     if (event._tag === "Applied" && commands.length === 0 && applied !== undefined) {
-      // This step only tells the Raft core what was applied, so merge it into the event that
-      // applied it.
+      // This step only tells the Raft core which entries were applied. Don't show it separately,
+      // but add its changes to the event that applied those entries.
       Object.assign(applied.changes, changes)
       return
     }
@@ -135,8 +135,8 @@ class Assembly {
 
   /**
    * Finds where the picture should show a violation that a check found after the run. If `detail`
-   * names a log entry, that is the first event that applied the entry. Otherwise it is the first
-   * time that `detail` mentions.
+   * names a log entry, returns the first event that applied the entry. Otherwise returns the first
+   * timestamp in `detail`, such as "at 152.000 ms".
    */
   locate(detail: string): Pick<NonNullable<Recording["violation"]>, "atMs" | "event"> | undefined {
     const event = this.#firstApplied.get(Number(/\bentry (\d+)/.exec(detail)?.[1]))

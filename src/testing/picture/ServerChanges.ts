@@ -15,7 +15,10 @@ import type { Json } from "./Recording.ts"
 
 export type Changes = Record<string, Json>
 
-/** The most entries that are shown of a log that a server has read from its disk. */
+/**
+ * When a server first appears in the recording, only this many entries at the end of its log are
+ * shown.
+ */
 const entriesMax = 200
 
 const progressText = (progress: Progress): string => {

@@ -1,7 +1,7 @@
 /**
- * Decodes the requests that a user's service sends to the cluster in `Simulation.checkService`. The
- * report describes them, and the faults of `Aim.ts` use them to strike at a particular read or
- * write.
+ * Decodes the requests that a user's service sends to the cluster in `Simulation.checkService`. An
+ * *action* is a read or write that the service's own code asked for. The report of a failed run
+ * describes the actions, and `Aim.ts` uses them to inject a fault at a particular read or write.
  */
 import { Buffer } from "node:buffer"
 import { jobCommands } from "../../features/queue/model/JobCodecs.ts"
@@ -89,9 +89,12 @@ export type Outcome =
   | { readonly _tag: "Refused" }
 
 export interface Meaning {
-  /** `undefined` for a request that the client makes by itself, such as the renewal of a lease. */
+  /** `undefined` for a request that Titan's client makes by itself, such as a lease renewal. */
   readonly action: Action | undefined
-  /** Returns the outcome of a write, if it concerns a lease or was refused. */
+  /**
+   * Decodes the answer to a write. Returns `undefined` unless the write has granted or revoked a
+   * lease, or was refused.
+   */
   readonly outcomeOf?: (answer: Uint8Array) => Outcome | undefined
 }
 

@@ -18,7 +18,9 @@ export interface Hold {
   readonly subject: string
   readonly ttlMs: number
   readonly sinceMs: number
-  /** The id of the lease, for a key that the service has written itself. */
+  /**
+   * The id of the lease. Set only if the hold is a key that the service has written with a lease.
+   */
   readonly lease?: number
 }
 
@@ -44,8 +46,8 @@ const nouns: ReadonlyArray<readonly [Area, string]> = [
 ]
 
 /**
- * Holds whose lease is longer than this are ignored. A fault on a holder lasts until the lease has
- * expired, and the simulation can't skip that time, so the run would take too long.
+ * Holds whose lease is longer than this are ignored. A fault that pauses or cuts off a holder lasts
+ * until the lease has expired. The simulation can't skip that time, so the run would take too long.
  */
 const ttlMsMax = 3_600_000
 
@@ -56,8 +58,8 @@ export class Activity {
   readonly listeners = new Set<(moment: Moment) => void>()
   readonly holds = new Set<Hold>()
   /**
-   * For each kind of hold (`noun`), how long the latest one lasted. It is 0 until the first one
-   * ends.
+   * For each kind of hold (`noun`), how long the last finished hold of that kind lasted. The value
+   * is 0 until the first hold of that kind ends.
    */
   readonly lengthsMs = new Map<string, number>()
   ttlMsLongest = 0
@@ -77,8 +79,8 @@ export class Activity {
   }
 
   /**
-   * Returns the test hook `holding` for a program's client. The hook records a hold, such as a
-   * lock, until its scope closes.
+   * Returns `TestHooks.holding` for a program's client. The client runs that hook when it gets a
+   * hold, such as a lock. The hold is recorded until the hook's scope closes.
    */
   readonly holdingOf = (programName: string) => ({ key, name, ttlMs }: Holding) => {
     const program = this.#programs.get(programName)
@@ -93,7 +95,8 @@ export class Activity {
       this.#story.add(program, `ends its work with ${hold.subject}`, hold.subject)
       this.#leave(hold)
     })
-    // If a fault has just paused the program, yield: a pause stops a fiber only when it yields.
+    // Taking the hold may have triggered a fault that pauses the program. Yield in that case,
+    // because a pause stops a fiber only when the fiber yields.
     return Effect.flatMap(
       Effect.acquireRelease(take, () => leave),
       () => program.process.isPaused ? Effect.yieldNow : Effect.void
@@ -123,8 +126,8 @@ export class Activity {
   #followLeases(program: Program, action: Action | undefined, outcome: Outcome | undefined): void {
     if (outcome?._tag === "Refused") return
     if (outcome?._tag === "Granted") {
-      // Count every lease for `ttlMsLongest`, also one that holds nothing yet. A program that dies
-      // while it waits for a lock blocks the lock's queue until its lease expires.
+      // Count the lease for `ttlMsLongest` even though no hold uses it yet. A program that dies
+      // while it waits for a lock blocks the lock's queue until the program's lease expires.
       if (outcome.ttlMs <= ttlMsMax) this.ttlMsLongest = Math.max(this.ttlMsLongest, outcome.ttlMs)
       return void this.#ttlsMs.set(outcome.lease, outcome.ttlMs)
     }

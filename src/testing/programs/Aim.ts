@@ -15,12 +15,16 @@ import { seconds, type Story, textsOf } from "./Story.ts"
 const lookMs = 200
 
 /**
- * For this long, a holder's fault strikes only at its preferred moment (`holderMoments`).
- * Afterwards it accepts any moment.
+ * A holder's fault is selective for this long after it first sees a hold: it strikes only at its
+ * preferred moment (`holderMoments`) and kind of hold. Afterwards any moment and hold may trigger
+ * it.
  */
 const choosyMs = 2000
 
-/** The extra time that a holder's fault waits for a new holder, if the current one was killed. */
+/**
+ * If a holder was killed, a holder's fault may wait this much longer than the plan's time for
+ * faults (`faultyMs`), so that another program can take over the hold.
+ */
 const successorMs = 10_000
 
 /**
@@ -30,9 +34,9 @@ const successorMs = 10_000
 const busyMs = 1000
 
 /**
- * The fault `LateWrite` holds back a write, and cuts off the program that sent it. The write is
- * sent on this long after the program has reconnected. So the program has time to check for its
- * write, and find none, before the write takes effect.
+ * The fault `LateWrite` holds back a write, and cuts off the program that sent it. Once the program
+ * has reconnected, the write is held back for this much longer. So the program has time to check
+ * for its write, and find none, before the write takes effect.
  */
 const lateMs = 2000
 
@@ -67,8 +71,8 @@ export class Aim implements Director {
   }
 
   /**
-   * True while the run only waits for a lease to expire. Requests in that time would slow down the
-   * simulation, and would test little.
+   * True while a holder's fault only waits for the lease to expire. The other programs make no
+   * requests then, because those would slow down the simulation and test little.
    */
   get isQuiet(): boolean {
     if (this.#outlasting === undefined) return false
@@ -157,8 +161,9 @@ export class Aim implements Director {
   }
 
   /**
-   * Calls `trap` at each moment at which an undisturbed program reads, writes or holds something,
-   * until it begins a fault or the time for faults is over. Then runs the rest of that fault.
+   * Calls `trap` whenever a program reads, writes or holds something, unless that program is dead,
+   * paused or cut off. Stops when `trap` begins a fault, or when the plan's time for faults is
+   * over. Then runs the effect that `trap` has returned, which completes the fault.
    */
   readonly #ambush = Effect.fnUntraced(
     { self: this },
@@ -187,8 +192,9 @@ export class Aim implements Director {
   )
 
   /**
-   * Strikes at a randomly chosen one of the next moments of kind `at`. If it always took the first,
-   * a request that makes several calls would rarely be hit at its later ones.
+   * Calls `strike` at one of the next moments of kind `at`, chosen at random. If it always chose
+   * the first moment, a piece of work with several reads or writes would rarely be hit at the later
+   * ones.
    */
   #at(at: Moment["at"], draws: Draws, strike: Trap): Effect.Effect<void> {
     return this.#ambush((moment) => moment.at === at && draws.happens(0.4) ? strike(moment) : undefined, draws)
@@ -230,8 +236,8 @@ export class Aim implements Director {
     this.#outlasting = { sinceMs, ttlMs }
     return Effect.gen({ self: this }, function*() {
       yield* Effect.sleep(ttlMs + marginMs)
-      // Wait longer if the cluster was disturbed, because a new leader restarts the time of every
-      // lease.
+      // Wait longer if the cluster has had a fault meanwhile, because a new leader gives every
+      // lease its full `ttl` again.
       while (stage.troubles.has(stage.nowMs - ttlMs - marginMs)) yield* Effect.sleep(lookMs)
       this.#outlastedMs += stage.nowMs - sinceMs
       this.#outlasting = undefined

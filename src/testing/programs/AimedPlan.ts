@@ -32,14 +32,14 @@ const ratesOf = (deadlineMs: number): Record<Aimed["_tag"], Rate> => ({
 })
 
 /**
- * `LoseAnswer` and `LateWrite` outlast a client's deadline only up to this length. The other
+ * Caps the client's deadline from which `LoseAnswer` and `LateWrite` get their duration. The other
  * programs keep making requests during the whole fault, so a longer fault would make the run slow.
  */
 const deadlineMsMax = 60_000
 
 /**
- * Appends the aimed faults to a plan. The other faults keep their numbers and times, because users
- * have stored those numbers in the option `keep`.
+ * Appends the aimed faults to a plan. The plan's other faults keep their numbers and times, because
+ * users' tests select faults by number, with the option `keep`.
  */
 export const withAimed = (
   plan: Plan,

@@ -16,7 +16,7 @@ interface Parts {
   readonly stage: Stage
   readonly draws: Draws
   readonly director?: Director | undefined
-  /** Begins a fault that an operator causes. */
+  /** Begins a fault that consists of an operator's action on the cluster. */
   readonly operate: (fault: Operation) => Effect.Effect<Ending>
   /** Starts a new program on simulated host `place`, to replace one that was killed or stopped. */
   readonly succeed: (place: number) => Effect.Effect<void>
@@ -59,7 +59,10 @@ export class Injector {
       yield* end
     })
 
-  /** Wraps `begin` so that the run's `Director`, if any, learns when the fault begins and ends. */
+  /**
+   * Wraps `begin` so that the run's `Director`, if any, can note the fault's beginning and end for
+   * the report.
+   */
   #told(begin: Effect.Effect<Ending>, fault: Fault, program?: Program): Effect.Effect<Ending> {
     const director = this.#director
     return director === undefined ? begin : Effect.suspend(() => {
@@ -209,8 +212,8 @@ export class Injector {
           return {
             end: Effect.sync(() => {
               link.lateRatio = 0
-              // Keep reporting the program as "Unreachable" until the last delayed answers have
-              // arrived.
+              // Keep the program marked as "Unreachable" in `troubles` until the last delayed
+              // answers have arrived.
               this.#stage.simulator.after(2 * fault.delayMsMax, end)
             })
           }

@@ -18,8 +18,9 @@ export const make = (servers: Servers): (program: Program) => OnEachNode => {
   const hosts = new WeakMap<object, Program>()
   const claim = (program: Program, node: object): Effect.Effect<void> =>
     Effect.suspend(() => {
-      // When a node becomes the leader, it also wakes the programs that have died. Don't let them
-      // claim it: they would freeze in the middle of the work, while they hold the node's permits.
+      // A node that becomes the leader also starts the leader work of programs that have died.
+      // Don't let a dead program claim the node. It would freeze in the middle of the work, and
+      // never release the permits that it had taken on that node.
       if (program.isDead) return Effect.never
       const host = hosts.get(node) ?? program
       if (host !== program && !host.isDead) return Effect.delay(claim(program, node), pauseMs)

@@ -32,7 +32,7 @@ interface Parts {
 /** A client closes its connection if the server hasn't answered for this long. */
 const silenceMs = 2000
 
-/** The time between two attempts to deliver a message of a subscription. */
+/** The interval at which a subscription's message is retried while the link is cut. */
 const retryMs = 50
 
 const lost = new RaftClient.Lost({ reason: "no answer to a probe" })
@@ -62,7 +62,8 @@ export interface Passage {
 /** The origin of an answer, or of a message of a subscription. */
 export interface Origin {
   /**
-   * Which cluster sent it: the value of `Servers.clusters`, which rises when a cluster is replaced.
+   * The number of the cluster that sent it. `Servers.clusters` counts up whenever a new cluster
+   * replaces the old one.
    */
   readonly cluster: number
   readonly sentMs: number

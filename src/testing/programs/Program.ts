@@ -89,7 +89,7 @@ export class Program {
     }
   }
 
-  /** Ends the program in an orderly way, as a signal does. */
+  /** Shuts the program down gracefully, as SIGTERM would. */
   stop(): void {
     this.main?.interruptUnsafe()
   }

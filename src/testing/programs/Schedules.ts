@@ -12,8 +12,9 @@ import type { Plan } from "./plan.ts"
 const dueRatio = 0.7
 
 /**
- * Returns a start time shortly before a rarely scheduled job is due, or `undefined` if there is no
- * such job. The seed decides which job.
+ * Returns a start time that lies `dueRatio * faultyMs` before a scheduled job is due. Jobs with a
+ * shorter interval are ignored, because they become due anyway. The seed chooses among the other
+ * jobs. Returns `undefined` if there are none.
  */
 export const startBeforeJob = (
   schedules: ReadonlyMap<string, Timetable>,

@@ -28,10 +28,10 @@ import { Process } from "../cluster/Process.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
 
 /**
- * How far the wall clock is moved ahead for each cluster that replaces another. A new cluster
- * derives its first revision from the clock, and a restored or recovered one skips half a day's
- * worth of revisions. The little time that passes in a simulation would not put the next cluster's
- * revisions above those.
+ * The time that is added to the wall clock for each new cluster, when its first revision is derived
+ * from that clock. A cluster must begin above the revisions of the one that it replaces. But a
+ * restored or recovered cluster skips half a day's worth of revisions, and far less time passes in
+ * a simulation.
  */
 const betweenMs = 24 * 3_600_000
 
@@ -51,8 +51,9 @@ const watching = (defect: Servers["onDefect"]): Watching => ({
 })
 
 /**
- * Adds the plan's election timeouts and heartbeat interval to the settings. If the service sets any
- * of them, none is added, because the three must be consistent.
+ * Adds the election timeouts and the heartbeat interval that follow from `electionTimeoutMs` to the
+ * `given` settings. If `given` has any of the three, none is added, because they must be
+ * consistent.
  */
 const settingsOf = (electionTimeoutMs: number, given: Partial<Settings> = {}): Partial<Settings> => {
   const planned = {
@@ -111,7 +112,10 @@ export class Servers {
     return this.#clusters
   }
 
-  /** The servers of the present cluster. A recovered cluster begins with a single server. */
+  /**
+   * The servers of the present cluster. After a recovery from a lost quorum, that is at first a
+   * single server.
+   */
   get members(): ReadonlyArray<NodeId> {
     return [...this.#cluster?.disks.keys() ?? []]
   }
@@ -139,7 +143,7 @@ export class Servers {
       )
     )
 
-  /** The wall clock at the beginning of the next cluster. */
+  /** The time from which the next cluster derives its first revision (see `betweenMs`). */
   protected get nextMs(): number {
     return this.#options.clock.currentTimeMillisUnsafe() + (this.#clusters + 1) * betweenMs
   }

@@ -1,6 +1,10 @@
 /**
  * Tracks the fibers that may be waiting for a promise or for real input or output, so that the
  * simulated clock can wait for them.
+ *
+ * The promise may in turn wait for the cluster, for example if its async function calls
+ * `Effect.runPromise`. The clock must move then. So this module guesses, for each new fiber,
+ * whether a pending promise has started it or another fiber has forked it.
  */
 import { executionAsyncId } from "node:async_hooks"
 import * as RealTime from "../../../services/time/RealTime.ts"
@@ -9,11 +13,14 @@ import { type AnyFiber, realWaitMsMax, warnOfLongWait } from "./RealWork.ts"
 interface Wait {
   readonly asyncId: number
   /**
-   * The fibers that the promise may have started. While one of them runs, the promise is assumed to
-   * wait for the cluster, so the clock may move.
+   * The fibers that the awaited promise may have started. While one of them runs, the promise is
+   * assumed to wait for the cluster, so the clock may move.
    */
   readonly later: Array<AnyFiber>
-  /** The fibers that other fibers have forked meanwhile, such as the timer of `Effect.timeout`. */
+  /**
+   * The fibers that were forked during the wait by other fibers, such as the timer of
+   * `Effect.timeout`.
+   */
   readonly siblings: Array<AnyFiber>
   hasTimeout?: true
   sinceMs?: number
@@ -23,15 +30,18 @@ const isRunning = (fiber: AnyFiber): boolean => fiber.pollUnsafe() === undefined
 
 export class PromiseWaits {
   readonly #waits = new Map<AnyFiber, Wait>()
-  /** The async id of the last callback that resumed a fiber. Fibers that start in it are forks. */
+  /**
+   * The async id of the last Node callback that resumed a fiber. Fibers that start during that
+   * callback count as forks.
+   */
   #resumingId: number | undefined
   /** The async id of the last callback that started a fiber other than by a fork. */
   #startingId: number | undefined
   readonly #isFollowed: (fiber: AnyFiber) => boolean
 
   /**
-   * `isFollowed` returns false once a fiber has left the cluster's layer. The scheduler no longer
-   * sees that fiber, so nothing would call `end` for it.
+   * `isFollowed` returns false once a fiber has left `TestCluster.layer`. The simulated scheduler
+   * no longer sees that fiber, so nothing would call `end` for it.
    */
   constructor(isFollowed: (fiber: AnyFiber) => boolean) {
     this.#isFollowed = isFollowed
@@ -76,9 +86,9 @@ export class PromiseWaits {
   }
 
   /**
-   * Notes that `fiber` calls `TestClock.adjust`. If `fiber` was forked while a promise is pending,
-   * the test is assumed to race `adjust` against that promise, as a limit in real time. The clock
-   * then doesn't wait for the promise, unless the promise runs under an `Effect.timeout`.
+   * Notes that `fiber` calls `TestClock.adjust`. If `fiber` was forked while a promise was pending,
+   * the test is assumed to race `adjust` against that promise. The clock then doesn't wait for the
+   * promise while `fiber` runs, unless the promise runs under an `Effect.timeout`.
    */
   onAdjust(fiber: AnyFiber | undefined): void {
     for (const { hasTimeout, later, siblings } of this.#waits.values()) {

@@ -18,8 +18,8 @@ export interface Operation {
   /** Describes the operation in warnings, such as "a file". */
   readonly name: string
   /**
-   * Groups operations. Once the clock has given up waiting for one, it ignores all others with the
-   * same source. Default: `name`.
+   * Identifies the origin of the operation, such as a child process. Once the clock has given up
+   * waiting for one operation, it ignores the others with the same `source`. Default: `name`.
    */
   readonly source?: object
   readonly endsWithCallback?: boolean
@@ -33,8 +33,8 @@ export interface Operation {
 }
 
 /**
- * Returns true if the program is now waiting for a real timer of this length. The simulated clock
- * then waits for that timer too, and the timer is said to be claimed.
+ * A function that returns true while the program under test waits for a certain real timer, whose
+ * length is `ms`. The simulated clock then waits for that timer too.
  */
 export type Claim = (ms: number, isInterval: boolean) => boolean
 
@@ -83,8 +83,9 @@ export const callerOf = (hook: (...given: Array<never>) => void): Caller => {
 }
 
 /**
- * Returns the operation for a real timer. A timer without a claim doesn't hold the clock: it
- * belongs to the test, which may use it as a time limit or to poll the simulated clock.
+ * Returns the operation for a real timer that was set at `place`. The clock doesn't wait for a
+ * timer without a `claim`. Such a timer belongs to the test, which may use it as a time limit or to
+ * poll the simulated clock.
  */
 export const ofTimer = (timer: Resource, place: string, claim: Claim | undefined): Operation | undefined => {
   if (testRunner.test(place)) return undefined
@@ -147,7 +148,8 @@ export const of = (type: string, resource: Resource): Operation | undefined => {
     case "Immediate":
       return request("setImmediate", isReferenced)
     default:
-      // Synchronous calls of `node:crypto` make such a resource, too, but without a callback.
+      // The resource types of `node:crypto` end in "REQUEST". Synchronous calls create such a
+      // resource too, but without the callback `ondone`.
       return type.endsWith("REQUEST") ? request("cryptography", () => resource.ondone !== undefined) : undefined
   }
 }

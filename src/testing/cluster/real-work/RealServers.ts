@@ -1,7 +1,7 @@
 /**
  * Tracks when a handler of a real server in this process, such as a test's HTTP server, is running.
- * That tells the handler's real timers from the test's own, so that the simulated clock can wait
- * for a handler's timer while a client waits for the answer.
+ * This distinguishes the real timers that a handler sets from those of the test. The simulated
+ * clock waits for a handler's timer while a client waits for that handler's answer.
  */
 import { AsyncLocalStorage, executionAsyncResource } from "node:async_hooks"
 import type { ServerResponse } from "node:http"
@@ -14,8 +14,8 @@ export interface Handler {
   socket: Socket | undefined
   readonly response?: ServerResponse
   /**
-   * The number of Titan's calls that the handler awaits. While there are any, its timers are taken
-   * for time limits of those calls, and the clock doesn't wait for them.
+   * The number of Titan's calls that the handler awaits. While there are any, the handler's timers
+   * are assumed to be time limits for those calls, and the clock doesn't wait for the timers.
    */
   waits: number
   /**
@@ -26,14 +26,15 @@ export interface Handler {
 }
 
 /**
- * The longest timer that the clock waits for before a response begins, in milliseconds. Waiting for
- * a longer one is useless, because the clock gives up on real work after two seconds.
+ * Before a handler has begun its response, the clock waits only for timers shorter than this, in
+ * milliseconds. Waiting for a longer one is useless, because the clock gives up on real work after
+ * two seconds.
  */
 const delayMsMax = 2000
 
 /**
- * A handler that has sent nothing after this many timers is assumed to be polling, perhaps for the
- * simulated clock, so the clock stops waiting for it.
+ * A handler that has sent nothing after this many timers is assumed to be polling, perhaps for
+ * something that needs simulated time to pass. The clock then stops waiting for its timers.
  */
 const silentTimersMax = 3
 
@@ -50,7 +51,8 @@ export class RealServers {
       const { response, socket } = message as Required<Handler>
       this.#inside.enterWith({ socket, response, waits: 0 })
     },
-    // Node publishes this after the listeners of the connection have run.
+    // Node publishes this message after the server's `connection` listeners have run, so only here
+    // does their `Handler` learn its socket.
     "net.server.socket": (message: unknown): void => {
       if (this.handler !== undefined) this.handler.socket ??= (message as Handler).socket
       this.#sockets.scan()

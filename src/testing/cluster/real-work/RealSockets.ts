@@ -10,8 +10,8 @@ import * as RealTime from "../../../services/time/RealTime.ts"
 const answerRestMs = 5
 
 /**
- * After data that answers no request, the clock waits this many real milliseconds for more. This
- * applies to sockets of an unknown protocol.
+ * On a socket of an unknown protocol, data may arrive without a request before it. The clock then
+ * waits this many real milliseconds for more.
  */
 const streamGapMs = 100
 
@@ -101,8 +101,8 @@ export class RealSockets {
   }
 
   /**
-   * Records the data that has arrived on a socket before its callback runs. The callback may write
-   * the next request, which must not count as answered by this data.
+   * Records the data that has arrived on a socket, before Node runs the socket's callback. The
+   * callback may write the next request, which must not count as answered by this data.
    */
   beforeCallback(asyncId: number): void {
     const socket = this.#byAsyncId.get(asyncId)
@@ -147,7 +147,10 @@ export class RealSockets {
     return readableLength > 0 && (handle?.reading === false || this.requests.has(socket) || Boolean(message))
   }
 
-  /** Returns the sockets that wait for another process, or whose data is on its way. */
+  /**
+   * Returns the client sockets that the clock must wait for. Each expects data from another
+   * process, or has data in transit to or from a server in this process.
+   */
   scan(): ReadonlyArray<Socket> {
     const handles = referencedHandles()
     const sockets = handles.filter(isOpenSocket)

@@ -71,9 +71,9 @@ const isClusterTask = (type: string): boolean => {
 const isContext = (type: string): boolean => type === "effect/Fiber" || type === Handoffs.resourceType
 
 /**
- * Returns true for a long timer that a fiber sets, which is assumed to be a time limit. There is no
- * need to look up the call site of such a timer. The call site would only show whether a stream set
- * it, and the clock never waits for a stream's long timers.
+ * Returns true if a fiber is setting a long real timer, which is assumed to be a time limit. The
+ * caller can then skip the stack trace. The trace would show whether a Node stream set the timer,
+ * but the clock doesn't wait for a stream's long timers either.
  */
 const isLimitOfFiber = ({ _idleTimeout: ms = 0 }: RealOperations.Resource): boolean =>
   ms >= RealOperations.limitMsMin && Fiber.getCurrent() !== undefined
@@ -108,12 +108,12 @@ interface Options {
   readonly claim?: () => RealOperations.Claim | undefined
   /**
    * Wraps the `Claim` of a new real timer, so that the clock doesn't wait for the timer while a
-   * simulated sleep is due before it.
+   * simulated sleep is due earlier than the timer.
    */
   readonly inOrder?: (claim: RealOperations.Claim) => RealOperations.Claim
   /** Returns whether the program is known to wait for something other than Titan. */
   readonly isAwaited?: () => boolean
-  /** Returns whether a callback may be waiting for an event stream. */
+  /** Returns whether a callback of the program may be waiting for server-sent events. */
   readonly isReading?: () => boolean
   /** Returns whether the test is advancing the clock with `adjust`. */
   readonly isAdjusting?: () => boolean
@@ -133,14 +133,15 @@ export class RealWork {
   )
   readonly servers: RealServers = new RealServers(this.#sockets)
   /**
-   * Makes the clock wait for the short timers that streams set. It doesn't apply during `adjust`,
-   * because a stream may set timers forever.
+   * Makes the clock wait for the short timers that Node streams set. This doesn't apply while the
+   * test calls `adjust`, because a stream may set timers forever.
    */
   readonly #streamClaim = RealOperations.claimWhile(() => this.#options.isAdjusting?.() !== true)
   readonly #background: Background
   /**
-   * The current wait for real work. It collects every source seen during the wait, because a loop
-   * may alternate between several.
+   * The clock's current wait for real work. `sources` collects the sources of all work seen during
+   * the wait, because a loop in the program may alternate between several, such as a file and a
+   * socket.
    */
   #wait: { readonly sinceMs: number; readonly sources: Background } | undefined
   #hasBegun = false
@@ -249,8 +250,8 @@ export class RealWork {
   #ofTimer(timer: RealOperations.Resource): RealOperations.Operation | undefined {
     const ofProgram = this.#options.claim?.()
     const ofServer = this.servers.claim(timer)
-    // Don't capture a stack trace for a fiber's time limit. That takes longer than a step of a
-    // node, and `TestClock` sets such a limit for each step.
+    // Don't capture a stack trace for a fiber's time limit. Effect's `TestClock` sets such timers
+    // very often, and a stack trace takes longer than a step of a Raft node.
     if ((ofProgram ?? ofServer) === undefined && isLimitOfFiber(timer)) {
       return RealOperations.ofTimer(timer, "a fiber", undefined)
     }
@@ -318,8 +319,8 @@ export class RealWork {
   }
 
   /**
-   * Returns true if the clock must wait. Work that keeps it waiting too long becomes background
-   * work, which the clock ignores.
+   * Returns true if the clock must wait for real work. Detected work that lasts for `realWaitMsMax`
+   * becomes `Background` work, which the clock ignores.
    */
   holdsClock(): boolean {
     if (this.hasNamed) return true
