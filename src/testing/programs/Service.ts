@@ -30,7 +30,10 @@ type Call<A, S> = Effect.Effect<A, unknown, NoInfer<S> | Clients | Scope.Scope>
  * @since 0.2.0
  */
 export interface Service<W, S> extends ServerOptions {
-  /** Makes everything outside of the programs, such as sent emails. Each run has a new world. */
+  /**
+   * Makes the *world*: the test's record of everything outside of the programs, such as the emails
+   * that they have sent. Each run has a new world.
+   */
   readonly world: () => W
   /** Returns the layer that each program builds at its start. A failed build is retried. */
   readonly layer: (world: W) => Layer.Layer<S, unknown, Clients>
@@ -90,7 +93,10 @@ export class ServiceSession<W, S> implements Session {
     this.director = new Aim(stage, plan, this.activity, this.story)
   }
 
-  /** Builds the layer. Its scope stays open after the last request, so that workers go on. */
+  /**
+   * Builds the service's layer for one program. The layer's scope stays open after the last
+   * request, so that the service's background workers keep running.
+   */
   readonly #start = Effect.fnUntraced({ self: this }, function*(this: ServiceSession<W, S>, program: Program) {
     const clients = Context.make(RaftClient, program.client).pipe(Context.add(KeyValueClient, program.store))
     const layer = Layer.provideMerge(this.#service.layer(this.#world), Layer.succeedContext(clients))
@@ -156,7 +162,7 @@ export class ServiceSession<W, S> implements Session {
     )
   }
 
-  /** Checks the rules, with the services of a program that is alive. */
+  /** Checks the service's rules. They get the Effect services from the layer of a live program. */
   readonly end = Effect.fnUntraced({ self: this }, function*(this: ServiceSession<W, S>, operator: Program) {
     const [, context] = [...this.#built].findLast(([{ isDead }]) => !isDead) ?? []
     if (context === undefined) return this.#stage.fail("Liveness", "no program runs after the faults")

@@ -1,4 +1,7 @@
-/** Runs a user's service with one seed after another, and reduces a failure to few faults. */
+/**
+ * Runs a user's service with one seed after another, as several simulated processes, called
+ * *programs*. If a run fails, removes the faults that the failure doesn't need.
+ */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
@@ -59,7 +62,9 @@ export interface ServiceOptions extends TestedLayers {
   /** The number of seeds, 10 by default. The first is `firstSeed`, 1 by default. */
   readonly seeds?: number
   readonly firstSeed?: number
-  /** The number of programs. By default, the seed chooses 2 or 3. */
+  /**
+   * The number of simulated processes that run the service. By default, the seed chooses 2 or 3.
+   */
   readonly programs?: number
   /** The number of servers. By default, the seed chooses 1 or 3. */
   readonly size?: number
@@ -69,27 +74,29 @@ export interface ServiceOptions extends TestedLayers {
    */
   readonly faultyMs?: number
   /**
-   * The simulated time between the last request and the rules, in milliseconds. Default 60,000.
-   * This time and `faultyMs` are simulated without skipping, so each is limited to an hour. Keep
-   * `settleMs` above the `ttl` of workers and leaders, so that a killed one is replaced in time.
+   * The simulated time between the last request and the check of the rules, in milliseconds.
+   * Default 60,000. Keep it above the `ttl` of the service's workers and elected leaders, so that a
+   * killed one is replaced before the check. `settleMs` and `faultyMs` are each limited to an hour,
+   * because the simulation can't skip idle time.
    */
   readonly settleMs?: number
   /**
    * The kinds of faults that a seed chooses from. Default: all. The following kinds don't begin at
    * a fixed time, but wait for an action of the service:
    *
-   * - `PauseHolder`, `CutHolder`: the holder of a lock, job or lease is away for longer than its
-   *   `ttl`, which lengthens the run. No fault outlasts a `ttl` above an hour, or a key's lease
-   *   above five minutes.
-   * - `PauseAfterRead`, `PauseAfterWrite`: other programs act between two calls.
+   * - `PauseHolder`, `CutHolder`: the holder of a lock, job or lease is paused or cut off for
+   *   longer than its `ttl`, which lengthens the run. These faults don't wait for the expiry of a
+   *   `ttl` above an hour, or of a key's lease above five minutes.
+   * - `PauseAfterRead`, `PauseAfterWrite`: a program is paused after a read or a write, so that
+   *   other programs can act before its next call.
    * - `LoseAnswer`, `LateWrite`: a write takes effect before or after its call fails.
    * - `LagFollower`: a follower is seconds behind.
-   * - `KillScheduled`: a program dies in the run of a rare schedule, such as a nightly one. Each
-   *   seed runs a second time for that, shortly before the job is due. To test the job's next run
-   *   too, schedule it every minute.
+   * - `KillScheduled`: a program dies while it runs a rarely scheduled job, such as a nightly one.
+   *   For this fault, the seed is simulated a second time, starting shortly before the job is due.
+   *   To test the job's next run too, schedule the job every minute.
    */
   readonly kinds?: ReadonlyArray<typeof kinds[number]>
-  /** Keeps only the faults with these numbers, as a failure lists them. */
+  /** Injects only the faults with these numbers. The report of a failed run lists the numbers. */
   readonly keep?: ReadonlyArray<number>
 }
 
@@ -149,8 +156,8 @@ const validate = <W, S>(service: Service<W, S>, options: ServiceOptions): void =
 }
 
 /**
- * The faults that strike at a write. A cut lasts longer than a client's deadline, so that the
- * outcome of the write stays unknown.
+ * The faults that strike when a program writes. `CutAfterWrite` disconnects the program for longer
+ * than its client's deadline, so that the outcome of the write stays unknown.
  */
 const atWrites: NonNullable<Scale["always"]> = [
   { kind: "KillBeforeWrite", everyMs: 5000, ms: 0 },
@@ -189,8 +196,9 @@ const run = Effect.fnUntraced(
           scheduled: (job, times) => schedules.set(job, times)
         }
         const seeded = seededClient(make, hooks, draws.fork())
-        // The first client is the simulated operator's. It applies the SQL migrations, and the
-        // statements of all programs wait for them.
+        // The first client belongs to the simulated operator, a program that no fault disturbs.
+        // That client applies the SQL migrations, and the SQL statements of all programs wait for
+        // them.
         return pid === 1
           ? Effect.map(Effect.flatMap(seeded, migrating), (client) => ofDatabases = client)
           : Effect.map(seeded, (client) => ({ ...ofDatabases, ...client }))

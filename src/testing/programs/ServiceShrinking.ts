@@ -15,7 +15,8 @@ export const numbersOf = ({ plan }: Report): ReadonlyArray<number> => plan.fault
 const isAlike = (a: Report, b: Report): boolean => a.violation?.property === b.violation?.property
 
 /**
- * Removes faults until none can be left out, so that replaying the result gives the same report.
+ * Removes faults until the run no longer fails in the same way without any one of the rest. So a
+ * user who replays the shrunk run gets the same report, instead of a still smaller one.
  */
 const withFewFaults = Effect.fnUntraced(function*(failing: Ran, rerun: Rerun) {
   const tried = new Set<string>()

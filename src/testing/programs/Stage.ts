@@ -23,8 +23,9 @@ import type { Options as ServerOptions, Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
 
 /**
- * Injects the faults that wait for an action of a program (`Aim.ts`), and postpones all other
- * faults while such a fault waits for a lease to expire.
+ * Injects the *aimed* faults, which wait for an action of a program (`Aim.ts`). Some of them pause
+ * or cut off the holder of a lease until the lease has expired. All other faults are postponed
+ * meanwhile.
  */
 export interface Director {
   readonly inject: (
@@ -37,17 +38,26 @@ export interface Director {
    * meanwhile.
    */
   readonly isOutlasting: boolean
-  /** Sleeps until the plan's time `plannedMs`. That time stands still while `isOutlasting`. */
+  /**
+   * Sleeps until the time `plannedMs` of the fault plan. The plan's clock stands still while
+   * `isOutlasting` is true.
+   */
   readonly until: (plannedMs: number) => Effect.Effect<void>
   /**
    * Records that a fault other than an aimed one begins. Call the returned function when it ends.
    */
   readonly struck: (fault: Fault, program?: Program) => () => void
-  /** The longest time for which a dead program can keep others waiting. */
+  /**
+   * The longest time for which a dead program can keep others waiting: the longest `ttl` of a lease
+   * in this run. A `ttl` above an hour doesn't count.
+   */
   readonly ttlMsLongest: number
 }
 
-/** The part of a run that is specific to its feature: the programs' work, and the checks of it. */
+/**
+ * The part of a run that is specific to its feature: the programs' work, and the checks of that
+ * work.
+ */
 export interface Session {
   /** The work of one program. It ends soon after `stage.isOver`. */
   readonly work: (program: Program) => Effect.Effect<void, unknown, Needs>
@@ -62,12 +72,15 @@ export interface Session {
 
 type MakeClient = Effect.Effect<RaftClient.RaftClient["Service"], never, Scope.Scope>
 
-/** A feature whose programs are simulated. */
+/**
+ * A feature under test, such as locks or queues, or a user's service. `start` gives the programs
+ * their work.
+ */
 export interface Feature {
   readonly name: string
   /** Faults that the feature does not promise to tolerate. */
   readonly without?: ReadonlyArray<Fault["_tag"]>
-  /** The state machines that the servers have beside the store. */
+  /** The state machines that the servers have in addition to the key-value store. */
   readonly machines?: Machines
   /** The limits and settings of the servers. */
   readonly node?: ServerOptions["node"]
@@ -79,8 +92,8 @@ export interface Feature {
   /** The options of all clients but the operator's. */
   readonly clientOptions?: Omit<RaftClient.Options, "endpoints"> | undefined
   /**
-   * Wraps the function with which each program makes its client. The first call is for the
-   * operator's client.
+   * Wraps `make`, the effect that creates a program's client. It is called once for each program,
+   * and first for the operator.
    */
   readonly client?: (make: MakeClient, draws: Draws, name: string) => MakeClient
   readonly start: (stage: Stage, draws: Draws, plan: Plan) => Session
@@ -132,7 +145,10 @@ export class Stage {
     this.violation ??= new Violation(property, detail)
   }
 
-  /** Signals a named moment of the feature's work, for which a fault may be waiting. */
+  /**
+   * Signals that the programs' work has reached the moment `name`. A fault can wait for such a
+   * moment, in order to strike exactly then.
+   */
   cue(name: string): void {
     this.onCue(name)
   }
@@ -145,7 +161,10 @@ export class Stage {
     return !programs.some((program) => this.isTroubled(program, Math.max(2, sinceMs)))
   }
 
-  /** Returns true if a trouble of `kinds` hit the cluster or `program` in the given period. */
+  /**
+   * Returns true if a disturbance of one of `kinds` hit the cluster or `program` between `sinceMs`
+   * and `untilMs`.
+   */
   isTroubled(program: Program, sinceMs: number, kinds?: ReadonlyArray<Kind>, untilMs?: number): boolean {
     return [this.troubles, program.troubles].some((troubles) => troubles.has(sinceMs, kinds, untilMs))
   }

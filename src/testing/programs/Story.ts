@@ -1,6 +1,6 @@
 /**
  * Picks the few events of a run that explain a failure: which program did what, and which fault
- * struck in between.
+ * struck in between. A *program* is a simulated process that uses the cluster.
  */
 import { cut } from "../Values.ts"
 import type { Fault } from "./plan.ts"
@@ -101,8 +101,9 @@ export class Story {
 
   lines(): ReadonlyArray<string> {
     const chosen = new Set(this.#strikes.flatMap((strike) => this.#around(strike)))
-    // If no fault has struck a program, show the programs' last events instead. A
-    // shrunk run ends soon after its mistake, so these are the most likely to explain it.
+    // If no fault has struck a program, show the programs' last events instead. A failing run is
+    // shrunk until it ends soon after the mistake, so the last events are the most likely to
+    // explain it.
     const hasVictim = [...chosen].some(({ program }) => program !== undefined)
     const last = hasVictim ? [] : this.#events.filter(({ program }) => program !== undefined).slice(-8)
     return this.#events.filter((event) => chosen.has(event) || last.includes(event))

@@ -1,12 +1,13 @@
 /**
- * Records when something disturbed a program, or the whole cluster. The checks use these times to
- * decide whether a fault excuses what a program has observed.
+ * Records *troubles*: the periods in which a fault disturbed a simulated client program, or the
+ * whole cluster. The checks use these times to decide whether a fault excuses what a program has
+ * observed.
  */
 
 /**
  * - `Paused`: the program did not run. Only a fencing token protects what it does next.
- * - `Revoked`: somebody has ended a lease or deleted a key, which ends a lock without a warning.
- * - `Replaced`: another cluster has taken the place of the present one.
+ * - `Revoked`: an operator has revoked a lease, which ends a lock without a warning.
+ * - `Replaced`: another cluster runs at the same addresses, for example after a restore.
  * - `Unreachable`: requests were lost, late or refused.
  */
 export type Kind = "Paused" | "Replaced" | "Revoked" | "Unreachable"
@@ -32,7 +33,9 @@ export class Troubles {
     return () => void (trouble.toMs = this.#nowMs())
   }
 
-  /** Returns true if there was any of `kinds` from `sinceMs` until `untilMs`. */
+  /**
+   * Returns true if a trouble of one of `kinds` overlaps the period from `sinceMs` to `untilMs`.
+   */
   has(
     sinceMs: number,
     kinds: ReadonlyArray<Kind> = ["Paused", "Replaced", "Revoked", "Unreachable"],

@@ -21,8 +21,8 @@ const waitMsMax = 4000
 const sliceMs = 200
 
 /**
- * The real work that has lasted too long, and that the simulator no longer waits for. All runs
- * share this map, so endless work delays only the first run.
+ * The real I/O that has lasted too long, and that the simulator no longer waits for. All runs share
+ * this map, so I/O that never ends delays only the first run.
  */
 const background: Background = new Map()
 
@@ -56,8 +56,8 @@ export class WaitingSimulator extends Simulator {
   #hasTicks = false
 
   /**
-   * Effect calls this between any two operations of a fiber. So a call means that `fiber` runs
-   * again, and its wait has ended.
+   * Effect calls this method between any two operations of a fiber. So a call means that `fiber` is
+   * running, and no longer waits for a promise or for I/O.
    */
   override shouldYield(fiber: AnyFiber): boolean {
     this.#fibers.add(fiber)

@@ -50,8 +50,8 @@ export const isAimed = (fault: { readonly _tag: Kind }): fault is Aimed =>
   aimedKinds.some((kind) => kind === fault._tag)
 
 /**
- * A fault that waits for its program's `nth` write, because a fault at a random time would rarely
- * coincide with a write.
+ * A fault that waits for the `nth` write of the program on host `place`, because a fault at a
+ * random time would rarely coincide with a write.
  */
 export interface AtWrite {
   readonly _tag: "KillBeforeWrite" | "KillAfterWrite" | "CutAfterWrite"
@@ -71,7 +71,7 @@ export type Operation =
 
 export type Kind = Fault["_tag"]
 
-/** The kinds of faults that every feature gets. */
+/** The kinds of faults that a plan draws from by default. */
 export const kinds = [
   "CrashLeader",
   "IsolateLeader",
@@ -122,7 +122,8 @@ export interface Plan {
 }
 
 /**
- * The values from which a seed chooses the size of a run. All items of a list are equally likely.
+ * The values from which a seed chooses the dimensions of a run, such as its numbers of servers,
+ * programs and faults. All items of a list are equally likely.
  */
 export interface Scale {
   readonly sizes: ReadonlyArray<number>
@@ -131,8 +132,9 @@ export interface Scale {
   /** The average number of faults in a run. */
   readonly faults: number
   /**
-   * Faults that every run gets in addition. A run has one fault of `kind` for each `everyMs` of its
-   * `faultyMs`. Each lasts for `ms`, plus up to a second at random.
+   * Faults that every run gets, in addition to those of randomly chosen kinds. A run has one fault
+   * of `kind` for each `everyMs` of its `faultyMs`. Each lasts for `ms`, plus up to a second at
+   * random.
    */
   readonly always?: ReadonlyArray<{ readonly kind: Common; readonly everyMs: number; readonly ms: number }>
   /**
@@ -140,7 +142,10 @@ export interface Scale {
    * likely as long ones.
    */
   readonly longestMs: ReadonlyArray<number>
-  /** The longest delay of a request, and of the start of the cluster. */
+  /**
+   * The longest delay of a request during a `Late` fault. It also limits how long after the
+   * programs the cluster starts.
+   */
   readonly lateMsMax: number
   /** The store's size limit. It is small, so that a fault can fill the store quickly. */
   readonly storeBytesMax: number

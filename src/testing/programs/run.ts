@@ -1,6 +1,7 @@
 /**
- * Runs one plan: a cluster, its programs and their faults in simulated time. Once the faults have
- * ended, every pending call of a program must finish.
+ * Runs the plan that a seed has decided (`plan.ts`) in simulated time: a cluster, the client
+ * programs that use it, and the faults. Once the faults have ended, every pending call of a program
+ * must finish.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -31,8 +32,8 @@ export interface Parts<T extends Simulator, S extends Servers> {
   readonly simulator: (options: SimulatorOptions) => T
   readonly servers: (options: Omit<ServerOptions, "stateMachine">) => S
   /**
-   * Returns the function that injects faults which an operator causes, such as a restore. They run
-   * in the program `operator`, which no fault disturbs.
+   * Returns the function that injects the faults that an operator causes, such as a restore. The
+   * function makes its requests through the program `operator`, which no fault disturbs.
    */
   readonly operations?: (
     stage: Stage,
@@ -121,7 +122,10 @@ const scenario = Effect.fnUntraced(function*<S extends Servers>(
   }
 })
 
-/** A run that has not begun. Run `program` on `simulator` until it ends or `isBroken`. */
+/**
+ * A run that has not begun. The caller runs the effect `program` on `simulator`, until that effect
+ * ends or `isBroken` returns true.
+ */
 export interface Prepared<T extends Simulator> {
   readonly simulator: T
   readonly stage: Stage

@@ -1,7 +1,8 @@
 /**
  * Checks the changes of members that a leader makes by itself: promotions (rule M5 in
- * `docs/PROOF.md`), and with `keepVoters` the replacement of silent members. The checks judge
- * silence by the messages that the leader has received, instead of trusting its Raft core.
+ * `docs/PROOF.md`), and, if the setting `keepVoters` is on, the replacement of members that have
+ * stopped answering. The checks measure a member's silence from the messages that the leader has
+ * received, instead of trusting the leader's own records.
  */
 import { type Configuration, members } from "../../domain/Configuration.ts"
 import type { Term } from "../../domain/Entry.ts"
@@ -19,7 +20,10 @@ const without = (ids: ReadonlyArray<NodeId>, others: ReadonlyArray<NodeId>): Rea
   ids.filter((id) => !others.includes(id))
 
 export class AutomaticChanges {
-  /** For each leader, the time at which it last heard each server, or began to send to it. */
+  /**
+   * For each leader, the time at which it last got an answer from each server. Before the first
+   * answer, it is the time at which the leader began to replicate to that server.
+   */
   readonly #leaders = new Map<NodeId, { readonly term: Term; readonly heardMs: Map<NodeId, number> }>()
 
   saw({ after, event, nowMs }: Observed): void {
@@ -31,9 +35,9 @@ export class AutomaticChanges {
     for (const peer of heardMs.keys()) if (!role.progress.has(peer)) heardMs.delete(peer)
     for (const peer of role.progress.keys()) if (!heardMs.has(peer)) heardMs.set(peer, nowMs)
     if (event._tag !== "Received" || event.message.term !== term) return
-    // Only answers count as hearing from a server, because one that doesn't hear this leader is of
-    // no use as a member. A learner that has no data yet answers with a `RequestReadIndex` instead
-    // (rule M8).
+    // Count only answers to this leader, because a server that can send but not receive is of no
+    // use as a member. A learner that has no data yet answers with a `RequestReadIndex` instead of
+    // an `AppendEntriesResponse` (rule M8).
     const { from, message } = event
     const isJoiner = message._tag === "RequestReadIndex" && isJoinAsk(message.ask)
       && after.configuration.latest.learners.includes(from)

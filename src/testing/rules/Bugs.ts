@@ -1,6 +1,6 @@
 /**
- * Distinguishes a bug in `apply` from the refusal of a command. Both throw, and both leave the
- * state unchanged.
+ * Distinguishes a bug in a state machine's `apply` from its deliberate refusal of a command. In
+ * both cases `apply` throws, and the state stays unchanged.
  */
 import type { LogIndex } from "../../domain/Entry.ts"
 import { propertiesOf } from "../../support/Properties.ts"
@@ -18,8 +18,9 @@ export const isBug = (isRefusal: IsRefusal, error: unknown): error is Error =>
   (error instanceof TypeError || error instanceof ReferenceError) && !isRefusal?.(error)
 
 /**
- * Returns a violation if `apply` has thrown `error` by mistake. For a timer's command, every error
- * counts unless `isRefusal` accepts it, because no caller would receive the refusal.
+ * Returns a violation if `apply` has thrown `error` by mistake. If a timer has fired the command,
+ * every error counts as a mistake unless `isRefusal` accepts it, because no caller would receive
+ * the refusal.
  */
 export const bugIn = (
   isRefusal: IsRefusal,

@@ -1,8 +1,11 @@
 /**
  * Checks rule M8 of `docs/PROOF.md` on every step. A *joiner*, a server that waits to be added, may
  * not vote or acknowledge entries until it installs a snapshot with everything that was committed
- * at its start. The checks use the messages that the servers have received, so they report a broken
- * part of the rule long before it loses a write.
+ * when the joiner started. The joiner sends the leader a `RequestReadIndex`, and the answer names
+ * the index that this snapshot must reach.
+ *
+ * The checks follow these messages, so they report a violation of the rule long before the
+ * violation would lose a write.
  */
 import { isMember } from "../../domain/Configuration.ts"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
@@ -70,7 +73,8 @@ export class JoinRules {
 
   saw(observed: Observed): void {
     const { after, before, event } = observed
-    // This server is no joiner if its transport reports that it is one of the first members.
+    // The event `Begins` brings a new server its first configuration. A server that is a member of
+    // that configuration is founding the cluster, so it is no joiner.
     if (event._tag === "Begins" && isMember(after.configuration.latest, before.id)) this.#joiners.delete(before.id)
     const joiner = this.#joiners.get(before.id)
     if (joiner !== undefined) this.#joinerStepped(observed, joiner)

@@ -1,6 +1,7 @@
 /**
- * Checks the rules of feature levels: the level only rises, and a command that needs a higher level
- * than the one in force changes nothing.
+ * Checks the rules of the *feature level*, a number in the log that says which kinds of commands
+ * the cluster may execute. The level only rises, and a command that needs a higher level than the
+ * one in force changes nothing.
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
@@ -10,7 +11,10 @@ import { demand } from "./Violation.ts"
 export class LevelRules {
   /** The feature levels that the committed log has set, each with the index of its entry. */
   #raised: Levels.Levels = []
-  /** The `levels` of the state machine with the highest supported level that any server has run. */
+  /**
+   * The `levels` property of the newest state machine that any server has run, which is the one
+   * that supports the highest level.
+   */
   #newest: StateMachine["Service"]["levels"]
 
   /** Notes the state machine with which a server starts, to keep `#newest` up to date. */
@@ -27,7 +31,10 @@ export class LevelRules {
     this.#raised = Levels.appended(this.#raised, [entry])
   }
 
-  /** Returns true if a server that knows feature levels must not execute the command at `index`. */
+  /**
+   * Returns true if the command at `index` needs a higher feature level than the one in force at
+   * that index, so that servers must not execute it.
+   */
   isTooNew(index: LogIndex, payload: Entry["payload"] | undefined): boolean {
     if (this.#newest === undefined || payload === undefined || !("bytes" in payload)) return false
     return this.#newest.neededFor(payload.bytes) > Levels.ofMachine(Levels.at(this.#raised, index)?.level)

@@ -1,8 +1,8 @@
 /**
  * Computes majorities from their definition, independently of the Raft core, because a check must
- * not rely on the code that it checks. Learners do not count (rule M5). While several servers
- * change at once, a decision needs a majority of the voters before the change and one of those
- * after it (rule M4). The rules are in `docs/PROOF.md`.
+ * not rely on the code that it checks. Learners do not count (rule M5). In a joint configuration, a
+ * decision needs a majority of the old voters (`outgoing`) and a majority of the new ones (rule
+ * M4). The rules are in `docs/PROOF.md`.
  */
 import type { Configuration } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -19,7 +19,7 @@ const isMajority = (group: ReadonlyArray<NodeId>, has: (id: NodeId) => boolean):
   return 2 * count > group.length
 }
 
-/** Returns true if the servers for which `has` is true can make a decision. */
+/** Returns true if the servers for which `has` is true form a quorum. */
 export const decide = ({ outgoing, voters }: Voters, has: (id: NodeId) => boolean): boolean =>
   isMajority(voters, has) && (outgoing.length === 0 || isMajority(outgoing, has))
 

@@ -2,8 +2,8 @@
  * Checks rules M1, M2, M3, M5 and M6 of `docs/PROOF.md` on every step: which configuration is in
  * force, which one may follow it and when, and how a server behaves after it stops being a voter.
  * The checks derive the configurations from a server's log entries, instead of trusting its Raft
- * core. Every check that counts votes or acknowledgements covers rule M4 (joint majorities).
- * `TransferRules.ts` checks rule M7 (leadership transfer).
+ * core. Rule M4 (joint majorities) is covered by the checks in other files that count votes or
+ * acknowledgements. `TransferRules.ts` checks rule M7 (leadership transfer).
  */
 import {
   type Change,
@@ -116,13 +116,13 @@ export class MembershipRules {
   }
 
   /**
-   * Checks the configuration that a log begins with. It is committed, so the committed log must
-   * have the same one there.
+   * Checks the configuration that a server's log begins with. That configuration is committed, so
+   * the cluster's committed log must have the same one at `index`.
    */
   #explained(id: NodeId, { configuration, index }: Situated): void {
     const committed = this.#figure3.configurationAt(index)
-    // Skip a server that waits to be added. It may start with a configuration of the other members
-    // that differs from the committed one, but it never uses that configuration.
+    // Skip a server that waits to be added. Its initial configuration lists only other servers and
+    // may differ from the committed one, but the server never uses it.
     if (committed === undefined || (index === 0 && !isMember(configuration, id))) return
     demand(
       isSame(configuration, committed),

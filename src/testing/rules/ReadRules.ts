@@ -1,7 +1,7 @@
 /**
  * Checks rules R2 and R3 of `docs/PROOF.md`. A read is served only after a majority has answered a
  * message that the leader sent in its current term, after the read arrived. A lease read may use
- * earlier answers, if they are so recent that none of that majority can have helped to elect
+ * earlier answers, if they are so recent that no server of that majority can have helped to elect
  * another leader.
  *
  * Messages are recognized by object identity, which a network in memory preserves. So the checks
@@ -49,9 +49,9 @@ export class ReadRules {
    */
   readonly #latest = new Map<string, Point>()
   /**
-   * A question is a follower's `RequestReadIndex`. `#questions` has the step that sent each one.
-   * `#pending` also has the step in which it arrived, by leader, follower and the question's
-   * number.
+   * A *question* is a follower's `RequestReadIndex`. `#questions` maps each question to the step in
+   * which the follower sent it. `#pending` has that step (`sent`) and the step in which the leader
+   * received the question (`came`). Its key is the leader, the follower and the question's number.
    */
   readonly #questions = new WeakMap<RequestReadIndex, number>()
   readonly #pending = new Map<string, { readonly came: number; readonly sent: number; readonly term: number }>()
@@ -59,8 +59,8 @@ export class ReadRules {
   readonly #replies = new WeakMap<RequestReadIndexResponse, number>()
 
   /**
-   * By leader and term: `#leases` has the end of the leader's lease, and `#handedOver` lists the
-   * leaders that have told another server to start an election.
+   * `#leases` has the time at which a leader's lease ends. `#handedOver` lists the leaders that
+   * have told another server to start an election. The key of both is the leader's id and term.
    */
   readonly #leases = new Map<string, number>()
   readonly #handedOver = new Set<string>()
@@ -146,9 +146,9 @@ export class ReadRules {
         // An answer to a server that waits to be added serves no read. `JoinRules.ts` checks it.
         if (message.readIndex === undefined || isJoinAsk(message.ask)) return
         const pending = this.#pending.get(`${by.id} ${to} ${message.ask}`)
-        // The follower sent its `RequestReadIndex` after its reads arrived. If it was in the
-        // leader's term then, the request itself counts as this follower's confirmation of the
-        // leadership.
+        // The follower sent its `RequestReadIndex` after its reads arrived. If the follower was in
+        // the leader's term at that time, the request itself counts as this follower's confirmation
+        // of the leadership.
         const asker = pending?.term === before.term ? to : undefined
         this.#confirmed(before, pending?.came ?? Infinity, `question ${message.ask} of ${to}`, asker)
         if (pending !== undefined) this.#replies.set(message, pending.sent)
@@ -177,9 +177,9 @@ export class ReadRules {
   }
 
   /**
-   * Extends a leader's lease and returns its end. The lease counts from the sending of the latest
-   * message that a majority of the current configuration has answered. A later change of the
-   * configuration doesn't shorten it.
+   * Extends a leader's lease and returns its end. The lease begins at the time when the leader sent
+   * the latest message that a majority of the current configuration has answered. A later change of
+   * the configuration doesn't shorten the lease.
    */
   #earn(leader: NodeState, at: Point): number {
     const key = `${leader.id} ${leader.term}`

@@ -1,6 +1,7 @@
 /**
- * Decides why two servers have computed different results for one command. It is harmless if one
- * program's schema has a field that the other lacks, and otherwise shows nondeterminism.
+ * Decides why two servers have computed different results for one command. The servers may run
+ * different releases of a user's program. The difference is harmless if one release's result schema
+ * has a field that the other lacks. Any other difference shows nondeterminism.
  */
 import * as Result from "effect/Result"
 import { understood } from "../../services/machine/encoding/Reply.ts"
@@ -8,7 +9,7 @@ import { codec } from "../../services/machine/encoding/ValueCodec.ts"
 import type { AnySchema } from "../../services/machine/interface/VersionSchemas.ts"
 import { areSame } from "../../support/Bytes.ts"
 
-/** A reply, with the schema of results in the program that has computed it. */
+/** An encoded result, with the result schema of the program that has computed it. */
 export interface Computed {
   readonly reply: Uint8Array
   readonly schema?: AnySchema | undefined

@@ -1,7 +1,10 @@
 /**
- * Checks the rules for client sessions, R4 and R5 of `docs/PROOF.md`. It computes the table of
- * sessions independently, from the committed entries alone. It compares that table with every
- * command that a server executes, every answer that a client gets, and the table in every snapshot.
+ * Checks the rules for client sessions, R4 and R5 of `docs/PROOF.md`. This module computes its own
+ * table of sessions, from the committed entries alone. It compares that table with every command
+ * that a server executes, every answer that a client gets, and the table in every snapshot.
+ *
+ * Sessions expire by the *log's time*: the latest of the timestamps that leaders have put into the
+ * entries of sessions.
  */
 import { Buffer } from "node:buffer"
 import type { Entry, LogIndex, Payload, Sequenced, SessionId } from "../../domain/Entry.ts"
@@ -79,7 +82,7 @@ export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => a === b || B
 
 const shownMax = 200
 
-/** Returns a result as its schema encodes it, or `undefined` if the machine has none. */
+/** Returns a result as JSON, or `undefined` if the state machine's `inspection` can't decode it. */
 const decoded = (result: Uint8Array, inspection: Inspection | undefined): string | undefined => {
   try {
     return JSON.stringify(inspection?.result?.(result))
@@ -98,7 +101,10 @@ const bytesText = (result: Uint8Array): string => {
 
 const cut = (text: string): string => text.length <= shownMax ? text : `${text.slice(0, shownMax)}…`
 
-/** Describes two results that differ, as bytes if their values look the same. */
+/**
+ * Describes two results that differ. Shows their decoded values, or their bytes if the values can't
+ * be decoded or look the same.
+ */
 const describeBoth = (one: Uint8Array, other: Uint8Array, inspection: Inspection | undefined) => {
   const a = decoded(one, inspection)
   const b = decoded(other, inspection)
@@ -120,7 +126,10 @@ export class SessionRules {
   readonly #executed = new Map<string, LogIndex>()
   readonly #expired = new Set<string>()
   readonly #opened = new Set<LogIndex>()
-  /** For each entry, the first result that a server computed, once for each schema of results. */
+  /**
+   * For each entry, the first result that a server has computed. An entry has several results only
+   * if the servers' result schemas explain the difference (`differInForm`).
+   */
   readonly #results = new Map<LogIndex, ReadonlyArray<Computed & { readonly id?: NodeId }>>()
   /**
    * For each leader and term: `sinceMs` is the time on the leader's clock when it began to lead,
@@ -183,9 +192,9 @@ export class SessionRules {
   }
 
   /**
-   * Records `unreadable` as the expected result of the command at `index`, which needs a higher
-   * feature level than the one in force. All servers must answer it that way, whether they hand it
-   * to their state machine or not.
+   * Records that the command at `index` needs a higher feature level than the one in force. All
+   * servers must then have the error reply `unreadable` as its result, whether they hand the
+   * command to their state machine or not.
    */
   refused(index: LogIndex): void {
     this.#results.set(index, [{ reply: unreadable }])
@@ -270,8 +279,8 @@ export class SessionRules {
   }
 
   /**
-   * Checks the timestamps of a leader. They continue from the log's time at the pace of the
-   * leader's clock, and never go back.
+   * Checks the timestamps that a leader puts into entries. They must continue from the log's time
+   * at the pace of the leader's clock, and never go back.
    */
   saw({ after, before, commands, nowMs }: Observed): void {
     if (!isLeader(after)) return

@@ -15,8 +15,8 @@ type Rule<S, C, R> = (state: S, change: Change<S, C, R>) => boolean
  * **Details**
  *
  * A rule gets the new state, and `{ before, command, result, index }`. It returns `true` if it
- * holds. Every server checks it, also when it applies a command again after a restart. So a rule
- * must use only its arguments.
+ * holds. Every server checks the rule, also when the server applies a command again after a
+ * restart. So a rule must use only its arguments.
  *
  * @category options
  * @since 0.2.0
@@ -53,7 +53,10 @@ const evidenceOf = (state: unknown, { before, command, index, result }: Change):
     `state after: ${lineOf(state)}`
   ].join("\n")
 
-/** Returns a function that reports each rule that a command has broken. */
+/**
+ * Returns a function that checks the state after a command, and calls `report` for each broken
+ * rule.
+ */
 export const observerOf = (invariant: Invariant<unknown, unknown, unknown>) => {
   const rules = rulesOf(invariant)
   return (state: unknown, change: Change, report: (problem: string, name: string) => void): void => {

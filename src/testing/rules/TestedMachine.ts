@@ -1,4 +1,7 @@
-/** Accepts both kinds of state machines that users can test. */
+/**
+ * Converts the state machine that a user gives to a test, which may be a plain object, to a
+ * `Machine`.
+ */
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { definitionsOf } from "../../services/machine/typed/Definition.ts"
 import * as PlainMachine from "../../services/named-machines/PlainMachine.ts"
@@ -21,7 +24,8 @@ export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): M
     : "expected the result of StateMachine.make, not its layer, or an object with initial, apply and query"
   if (problem !== undefined) throw new SettingsError({ message: `the state machine: ${problem}` })
   const plain = given as PlainMachine.PlainMachine
-  // A simulation compares the servers by their answers, so it needs a query.
+  // A simulation compares the servers by their answers to queries. So a machine without `query`
+  // gets one that returns the whole state.
   const answering = plain.query === undefined ? { ...plain, query: (state: object) => state } : plain
   // The cast is safe, because the reducer passes the values of `given` through unchanged.
   return PlainMachine.reducerOf(answering) as unknown as Machine<S, C, R, Q, A>

@@ -1,6 +1,6 @@
 /**
  * Checks rules V9, V10 and L9 of `docs/PROOF.md` on every step: when a leader must step down, and
- * what postpones an election.
+ * which events may reset a server's election timer.
  */
 import { isStalled } from "../../domain/DiskWaits.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -21,8 +21,8 @@ interface Timing {
 }
 
 /**
- * This many equal election timeouts in a row show that they aren't random, provided that there are
- * at least fifty possible values.
+ * If a server draws the same election timeout this many times in a row, its timeouts aren't random.
+ * This assumes that a timeout has at least fifty possible values.
  */
 const equalDrawsMax = 12
 

@@ -64,8 +64,8 @@ export class TransferRules {
   }
 
   /**
-   * Checks that a server that is told to stand does so at once, without a pre-vote, and that no
-   * other server claims to have been told.
+   * Checks that a server that receives `TimeoutNow` stands for election at once, without a
+   * pre-vote. Also checks that a vote request is marked with `isTransfer` in that case only.
    */
   #stands({ after, before, commands, event }: Observed): void {
     const timeoutNow = event._tag === "Received" && event.message._tag === "TimeoutNow" ? event.message : undefined

@@ -5,8 +5,9 @@
  *
  * **Details**
  *
- * A `TestCluster` keeps the first violation, and the test dies of it when its scope closes. A test
- * that provokes a violation removes it with `takeViolation`.
+ * A `TestCluster` keeps the first violation. When the cluster's scope closes, the test fails with
+ * that violation as a defect. A test that provokes a violation on purpose removes it with the
+ * cluster's `takeViolation`.
  *
  * @category errors
  * @since 0.1.0

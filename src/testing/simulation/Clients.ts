@@ -33,8 +33,8 @@ export interface Client {
   readonly number: number
   readonly draws: Draws
   /**
-   * True if the request is part of a burst: many requests to the same node in the same instant. A
-   * burst makes logs diverge if that node is cut off.
+   * True if the request is part of a burst: many requests to the same node in the same instant. If
+   * that node is a leader that is cut off, a burst makes its log diverge from the others.
    */
   readonly isBurst: boolean
   /** Makes a request, and waits for the answer until this client's time limit. */
@@ -110,7 +110,10 @@ const makeWays = Effect.fnUntraced(function*(
   }
 })
 
-/** Sends commands through the session, and reads to one node. */
+/**
+ * Returns the `Ways` of a client with a session. Its commands go through the session, which retries
+ * them. Each of its reads goes to one node.
+ */
 const makeWaysOfSession = (cluster: TestCluster, options: Options, draws: Draws): Ways => {
   const choose = chooseNode(cluster, draws)
   const { propose } = new SessionClient.SessionClient({
@@ -130,8 +133,8 @@ const makeWaysOfSession = (cluster: TestCluster, options: Options, draws: Draws)
   return {
     ask: through(() => drawPatience(draws, options.untilAnsweredMs)),
     burst: Effect.succeed(through(() => options.patienceMs)),
-    // Send fewer bursts in a session. Its commands are retried until they are answered, so they
-    // would fill the logs, whereas most bursts without a session are refused.
+    // Send fewer bursts in a session. A session retries its commands until they are answered, so
+    // its bursts would fill the logs. Without a session, most bursts are simply refused.
     burstRatio: options.burstRatio / 4
   }
 }

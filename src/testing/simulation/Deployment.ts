@@ -1,6 +1,6 @@
 /**
- * A rolling deployment in a simulated run: the nodes begin with an earlier program, and restart
- * with the present one, each at a time of its own.
+ * A rolling deployment in a simulated run. The nodes begin with the *earlier* release of a user's
+ * program. Each node restarts with the new, *present* release at a different time.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -38,7 +38,7 @@ export class Deployment {
    */
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly #upgraded = new Set<NodeId>()
-  /** The machines that the earlier program has beside the store. */
+  /** The names of the state machines that the earlier program has besides the key-value store. */
   #earlierNames: ReadonlyArray<string> = []
 
   constructor(earlier: Layer.Layer<StateMachine>, present: Layer.Layer<StateMachine>) {
@@ -50,8 +50,8 @@ export class Deployment {
   }
 
   /**
-   * Checks that no newly added machine accepts requests yet, given that member `id` still runs the
-   * earlier program, which lacks that machine.
+   * Checks that a state machine that only the present program has accepts no requests yet. Member
+   * `id` still runs the earlier program, so the cluster must wait for its upgrade.
    */
   #checkWaitedFor(cluster: TestCluster, id: NodeId): void {
     if (!isMember(cluster.figure3.committedConfiguration ?? unknown, id)) return
@@ -63,7 +63,10 @@ export class Deployment {
     }
   }
 
-  /** Gives a node the present program. A node that a fault keeps down starts with it later. */
+  /**
+   * Restarts a node with the present program. If a fault keeps the node down, it starts with that
+   * program when the fault ends.
+   */
   upgrade({ cluster, injector, tell }: Parts, id: NodeId): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (this.#upgraded.has(id)) return Effect.void

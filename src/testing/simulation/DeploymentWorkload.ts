@@ -1,7 +1,8 @@
 /**
  * The workload of a simulated rolling deployment: clients of both the previous and the new version
- * of a user's program. `ReducerWorkload.ts` puts a request number in front of each command. This
- * workload can't, because the leader must decode the commands to convert them between versions.
+ * of a user's program. Unlike `ReducerWorkload.ts`, this workload doesn't put a request number in
+ * front of each command, because the leader must decode the commands to convert them between
+ * versions.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -58,7 +59,10 @@ const programOf = (name: string, given: Previous): Program => {
   throw new SettingsError({ message: `the ${name} machine must be a result of make or upgrade, or a plain object` })
 }
 
-/** Wraps a machine to record the entries that it applies, including one that stops its node. */
+/**
+ * Wraps a machine so that it records the entries that it applies in `log`, for a replay after the
+ * run. That includes an entry whose application makes the node stop.
+ */
 const recording = (
   { machine }: Program,
   log: Map<LogIndex, StateMachine.Committed>
@@ -67,9 +71,10 @@ const recording = (
   return StateMachine.around(machine.layer, {
     apply: (next, commands) => {
       commands.filter(({ command }) => CommandLevels.read(command).level === 0).forEach(keep)
-      // Record the other commands, which need a feature level, only after this server has applied
-      // them and could read them. A command that is sent before its level is in force reaches only
-      // the state machines that can't read it. It has no effect, so the replay must leave it out.
+      // Record a command that needs a feature level only if this server's reply shows that the
+      // machine could read it. If such a command is sent before its level is in force, only the
+      // machines that can't read it get to see it. It then has no effect, so the replay must leave
+      // it out.
       return Effect.tap(
         next,
         (replies) =>
@@ -90,9 +95,9 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
     const outcome = yield* ask((asked) => {
-      // `passingAll` makes each request name the data layouts that its client expects, even at
-      // version 1, as real clients do. The client then doesn't fail on a result that its schema
-      // lacks.
+      // `passingAll` makes each request say which schemas its client expects, even at version 1, as
+      // the requests of real clients do. Without that, the client would fail on a result that its
+      // own schema can't decode.
       const access = machine.on(passingAll(asked))
       return isRead ? access.read(value) : access.propose(value)
     })
@@ -105,8 +110,9 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     earlierStateMachine: recording(previous, log),
     rollsBack: true,
     request,
-    // Compare only the running versions at the end of the run. The servers already compare their
-    // states with each other, and the test compares every result.
+    // At the end of the run, the nodes need only agree on the version that they run. The servers
+    // already compare their states with each other, and the test cluster compares their results for
+    // every command.
     contents: ({ nodeHooks }) => Effect.succeed(`version ${nodeHooks?.versions?.running()}`),
     mistake: () => mistakeIn(programs, [...log.values()].toSorted((a, b) => a.index - b.index)),
     findings: () => [],

@@ -1,6 +1,6 @@
 /**
  * Decides which runs end with a *drill*, which checks that the cluster survives as many failures as
- * its status promises (`FailureDrill.ts`).
+ * `titan status` promises (`FailureDrill.ts`).
  */
 import type { Settings } from "../../domain/Settings.ts"
 import type { TestedLayers } from "../cluster/ClusterOptions.ts"
@@ -9,8 +9,8 @@ import type { Kind } from "./Faults.ts"
 
 export interface Drill {
   /**
-   * The number by which the option `keep` selects the drill, as it does a fault. It is higher than
-   * all other numbers of the run.
+   * The drill's number. A rerun includes the drill only if the option `keep` lists this number,
+   * just as with a fault. The number is higher than all other numbers of the run.
    */
   readonly number: number
   /**
@@ -26,7 +26,7 @@ const neededKinds: ReadonlyArray<Kind> = ["SlowDisk", "Crash"]
 
 /**
  * Decides whether a run has a drill. It uses its own random generator, so that the run is the same
- * with and without the drill until that begins.
+ * with and without the drill, up to the moment when the drill begins.
  */
 export const drawDrill = (
   seed: number,
@@ -38,8 +38,8 @@ export const drawDrill = (
 ): Drill | undefined => {
   // Skip the drill with a user's own storage, because the simulation can't slow that down.
   if (storage !== undefined || !neededKinds.every((kind) => kinds.includes(kind))) return undefined
-  // Skip the drill with `keepVoters`. It needs fixed voters, and the leader would replace those
-  // that it crashes.
+  // Skip the drill with `keepVoters`. The drill needs a fixed set of voters, but with that setting
+  // the leader would replace the voters that the drill crashes.
   if ((settings?.keepVoters ?? 0) > 0) return undefined
   const draws = new Draws(Math.imul(seed, 0x2c1b3c6d) ^ 0x297a2d39)
   return draws.happens(ratio) ? { number, seed: draws.below(2 ** 32) } : undefined

@@ -38,8 +38,9 @@ const write = Effect.fnUntraced(function*(running: Running, draws: Draws) {
 })
 
 /**
- * Writes until a new entry is committed. An answer alone is no proof, because a state machine may
- * refuse every command. Returns false if the workload's writes are answered without entries.
+ * Writes until a new entry is committed, and then returns true. It watches the commit index instead
+ * of the answers, because a state machine may refuse every command. If time runs out, it fails with
+ * `otherwise`, unless the writes are answered without any log entry. In that case it returns false.
  */
 const mustCommit = Effect.fnUntraced(function*(running: Running, draws: Draws, otherwise: Violation) {
   const { plan, simulator } = running
@@ -91,7 +92,10 @@ const drawDisk = ({ plan }: Running, draws: Draws, node: NodeId): Fault => {
   return { _tag: "SlowDisk", node, syncMs: draws.pick([slowMs, Infinity]) }
 }
 
-/** Runs the drill on a cluster that has recovered. All its faults have ended when it returns. */
+/**
+ * Runs the drill on a cluster that has recovered. The faults that the drill injects have ended when
+ * it returns.
+ */
 export const run = Effect.fnUntraced(function*(running: Running, injector: Injector, { number, seed }: Drill) {
   const draws = new Draws(seed)
   const { voters } = (yield* becomeWhole(running)).leader.configuration

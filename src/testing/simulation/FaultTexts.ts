@@ -1,4 +1,4 @@
-/** Records faults, with the texts that describe them in the HTML picture of a run. */
+/** Describes faults in words, and records them for the HTML page that shows a simulated run. */
 import type { NodeId } from "../../domain/NodeId.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type { Recorder } from "../picture/Recorder.ts"
@@ -13,7 +13,7 @@ const keptText = (keepUnits: number): string =>
     ? ""
     : `, and keeps ${counted(Math.round(keepUnits), "write")} that it had not synced`
 
-/** Returns the text of a fault that has no single victim. */
+/** Describes a network fault that doesn't target a single node. */
 const sharedText = (fault: Exclude<Fault, { readonly node: string }>): string => {
   switch (fault._tag) {
     case "Loss":
@@ -39,7 +39,10 @@ const sharedText = (fault: Exclude<Fault, { readonly node: string }>): string =>
   }
 }
 
-/** Returns a text such as "n1's disk takes 30 ms to sync". `node` is the server that it affects. */
+/**
+ * Returns a text such as "n1's disk takes 30 ms to sync". `node` is the server that the fault
+ * affects.
+ */
 export const faultText = (fault: Fault, node: NodeId | undefined): string => {
   if (!("node" in fault)) return sharedText(fault)
   const name = node ?? fault.node
@@ -79,7 +82,7 @@ export const faultText = (fault: Fault, node: NodeId | undefined): string => {
   }
 }
 
-/** Returns the nodes that a fault without a single victim names. */
+/** Returns the nodes that take part in a network fault, such as both ends of a cut link. */
 const concerned = (fault: Fault): ReadonlyArray<NodeId> => {
   switch (fault._tag) {
     case "Cut":

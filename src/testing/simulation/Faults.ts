@@ -1,6 +1,6 @@
 /**
- * Faults around a cluster, as data. Each begins and ends at a set time, so that a run can be
- * repeated with any of them left out.
+ * Faults of a cluster's network, nodes and disks, described as plain data. Each fault begins and
+ * ends at a set time, so that a run can be repeated with any of them left out.
  *
  * @since 0.1.0
  */
@@ -22,8 +22,8 @@ import type { TestCluster } from "../TestCluster.ts"
 export type Target = NodeId | "leader"
 
 /**
- * A crash of a node. Of the writes that its disk had not synced, the first `keepUnits` parts, such
- * as entries, survive (see `StorageMemory.Disk.tear`).
+ * A crash of a node. The writes that its disk has not synced consist of parts, such as single log
+ * entries. The first `keepUnits` of these parts survive (see `StorageMemory.Disk.tear`).
  */
 type Death = {
   readonly node: Target
@@ -132,7 +132,7 @@ export const describe = (fault: Fault): string => {
 }
 
 /**
- * The state of a cluster without faults.
+ * The network, disk and clock conditions of a cluster while no fault is under way.
  *
  * @category models
  * @since 0.1.0
@@ -370,9 +370,10 @@ export class Injector {
   })
 
   /**
-   * Crashes a node and damages its snapshot, so that it loses its state. Such a server does not
-   * stand for election, so the others may all need each other's votes. The snapshot is therefore
-   * left intact if a voter has already lost its state, or if there are fewer than three voters.
+   * Crashes a node and damages its snapshot, so that it loses its state. Such a node can't stand
+   * for election until a leader sends it a snapshot, so enough healthy voters must remain to elect
+   * one. The snapshot is therefore left intact if a voter has already lost its state, or if there
+   * are fewer than three voters.
    */
   #damage(node: NodeId, keepUnits: number): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
@@ -491,8 +492,8 @@ export class Injector {
 
   #bringUp(id: NodeId): Effect.Effect<void> {
     return this.#cluster.restart(id).pipe(
-      // The disk cannot be read or written. The fault that causes this restarts the node when it
-      // ends.
+      // The start fails if the disk cannot be read or written. The node is started again when that
+      // disk fault ends.
       Effect.catch((error) => Effect.sync(() => this.#tell(`${id} does not start: ${error.message}`))),
       Effect.andThen(Effect.suspend(() => {
         this.#starting.delete(id)

@@ -1,7 +1,7 @@
 /**
  * Finds mistakes in a user's machine that can lose or change data. Servers only warn about these
- * mistakes instead of refusing the machine, because programs already in use have them. Simulated
- * servers log nothing, so a test would otherwise never show the warnings.
+ * mistakes instead of refusing the machine, because programs that are already deployed contain such
+ * mistakes. Simulated servers log nothing, so a test would otherwise never show the warnings.
  */
 import * as Arr from "effect/Array"
 import { describe } from "../../services/machine/encoding/Reply.ts"
@@ -76,14 +76,15 @@ type Note = (kind: string, text: () => string) => void
 
 /**
  * Returns a function that checks the state after a command. It reports data that a snapshot would
- * lose, and a state that grew by a command that is declared to shrink it.
+ * lose, and a command that makes the state grow although the machine's option `shrinks` says that
+ * it doesn't.
  */
 const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
   const { shrinks } = declared()
   const survey = surveying(schemas.state, latestEncodings.snapshot)
   let budgetBytes = 1 << 20
   const surveyOf = (state: unknown): Survey | undefined => {
-    // Ignore a state that can't be written, because the simulated servers report that themselves.
+    // Ignore a state that can't be encoded, because the simulated servers report that themselves.
     const found = attempted(() => survey(state))
     if (found !== undefined) budgetBytes -= found.size.objectBytes + found.size.textBytes
     return found
@@ -94,8 +95,8 @@ const inspectorOf = ({ codecs, declared, schemas }: Definition, note: Note) => {
     if (after === undefined) return
     if (after.losses.length > 0) note("losses", () => `${inexact} (${after.losses.join("; ")})`)
     if (attempted(() => shrinks?.(codecs.command.encode(command))) !== true) return
-    // Compare only `objectBytes`, so that replacing a value with a longer text or a larger number
-    // doesn't count as growth.
+    // Compare only `objectBytes`, which depends on the number of values in the state. Replacing a
+    // value with a longer text or a larger number then doesn't count as growth.
     const hasGrown = after.size.objectBytes > (surveyOf(before)?.size.objectBytes ?? Infinity)
     if (hasGrown) note("shrinks", () => `the command ${lineOf(command)} ${problems.shrinks}`)
   }
@@ -158,7 +159,10 @@ export class Hazards<S, C, R, Q, A> {
     )
   }
 
-  /** Prints the findings as warnings of the process, because `it.effect` hides Effect's log. */
+  /**
+   * Prints the findings with `process.emitWarning`, because a test that runs in `it.effect` doesn't
+   * show Effect's log.
+   */
   warn(): void {
     for (const text of this.#found.values()) process.emitWarning(`Simulation.check: ${text}`)
   }

@@ -42,7 +42,10 @@ const textOf = ({ expected, key, op, value }: Asks): string =>
     expected === null ? "" : `, if its revision is ${expected}`
   }`
 
-/** Returns an answer as the history holds it. Requests of this workload have no other answers. */
+/**
+ * Converts an answer to its form in the recorded history. Throws for an answer that this workload's
+ * puts, deletes and gets can't have.
+ */
 const toOutput = (answer: KeyResult | KeyAnswer): History.Output => {
   switch (answer._tag) {
     case "Found":
@@ -66,24 +69,24 @@ interface StaleRead extends Stale<KeyAnswer> {
 }
 
 /**
- * Returns the problems of a stale read: an answer that is newer than the index it names, or older
- * than the reader's `minIndex`.
+ * Returns the problems of a stale read. Its answer must not be newer than the `appliedIndex` that
+ * the server has reported with it, nor older than the reader's `minIndex`.
  */
 const staleProblems = ({ answer, appliedIndex, key, minIndex }: StaleRead): ReadonlyArray<string> => {
   const revision = answer._tag === "Found" || answer._tag === "Missing" ? answer.revision : Infinity
   const said = `${key}, at ${appliedIndex}, asked for ${minIndex}: ${answer._tag} ${revision}`
   return [
     ...(revision > appliedIndex ? [`a stale answer matches the index that it names: ${said}`] : []),
-    // The answer must be at least as new as `minIndex`, even for a missing key. That answer's
-    // `revision` is the store's last mutation, which is the write that the reader saw or a later
-    // one.
+    // The answer must be at least as new as `minIndex`, even for a missing key. The `revision` of a
+    // `Missing` answer is that of the store's latest change. So it is at least `minIndex`, the
+    // revision of a write that a client has seen.
     ...(revision < minIndex || appliedIndex < minIndex ? [`a stale answer is as new as its reader asked: ${said}`] : [])
   ]
 }
 
 /**
- * Draws the next request of a client. `seen` has the last revision of each key that any client saw,
- * as a guess for conditions.
+ * Draws the next request of a client. `seen` has the last revision of each key that any client saw.
+ * A conditional write expects that revision.
  */
 const drawAsks = (
   { keys, seen, value }: {
@@ -94,8 +97,8 @@ const drawAsks = (
   client: Client,
   isRead: boolean
 ): Asks => {
-  // Bursts write to keys that nobody reads. They leave many writes of unknown outcome, and on a key
-  // that is read, those could explain almost any answer and so hide a wrong one.
+  // Bursts write to keys that nobody reads. A burst leaves many writes with an unknown outcome. On
+  // a key that is read, such writes could explain almost any answer, and so hide a wrong one.
   if (client.isBurst) return { op: "put", key: `burst${client.draws.below(5)}`, value: value(), expected: null }
   const key = client.draws.pick(keys)
   if (isRead) return { op: "get", key, value: null, expected: null }

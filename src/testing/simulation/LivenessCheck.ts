@@ -1,8 +1,8 @@
 /**
  * Checks the recovery of a cluster after its faults have ended, each step within a time limit. One
  * server leads, a change that is under way is completed, and all members hold the same state. A
- * write and a read are answered. Removed servers disturb nobody. A server that joins under load
- * becomes a voter. Finally, the membership can be changed once more.
+ * write and a read are answered. Removed servers don't depose the leader. A server that joins under
+ * load becomes a voter. Finally, the membership can be changed once more.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -53,7 +53,7 @@ export const patienceMs = (plan: Plan): number => 30 * completeSettings(plan).el
  *
  * Besides elections, this includes the time to send a whole snapshot and a whole log, because a
  * server may have been away for the whole run or added at its end. Each round trip carries one
- * piece of the snapshot or one window of the log.
+ * piece of the snapshot or as many log entries as may be in flight at once.
  *
  * **Example** (30 of the longest election timeouts, if there is nothing to send)
  *
@@ -97,7 +97,10 @@ type Whole =
 
 const not = (problem: string): Whole => ({ _tag: "Not", problem })
 
-/** Returns true if the cluster has `keepVoters` voters, so that further learners stay spares. */
+/**
+ * Returns true if the cluster has as many voters as the setting `keepVoters` asks for. The leader
+ * then promotes no further learners.
+ */
 const hasAllVoters = (plan: Plan, { voters }: Configuration.Configuration): boolean => {
   const { keepVoters = 0 } = plan.settings
   return keepVoters > 0 && voters.length >= keepVoters
@@ -138,8 +141,8 @@ const wholeness = Effect.fnUntraced(function*({ cluster, plan, session }: Runnin
   if (down.length > 0) return not(`${down.join(", ")} down`)
   const statuses = yield* cluster.statuses
   const members = statuses.filter(({ id }) => ids.includes(id))
-  // Without check-quorum, count only members as leaders. A removed leader then has no reason to
-  // step down, and does no harm.
+  // Without check-quorum, ignore a removed server that still believes it leads. Nothing makes that
+  // server step down, and it does no harm.
   const leaders = (completeSettings(plan).checkQuorum ? statuses : members).filter(({ role }) => role === "Leader")
   const [leader, ...others] = leaders
   if (leader === undefined || others.length > 0) {
@@ -179,8 +182,9 @@ export const becomeWhole = Effect.fnUntraced(function*(running: Running) {
 
 /**
  * Makes a request to the leader, which must be answered. A request that certainly had no effect is
- * repeated. The workload checks the answer. A state machine may refuse all further commands, such
- * as one that is sold out, so its error also counts as the answer to a write.
+ * repeated. The workload checks the answer. An error from the state machine also counts as the
+ * answer to a write, because a machine may rightly refuse all further commands, for example when
+ * its tickets are sold out.
  */
 const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, isRead: boolean) {
   const { cluster, plan, session, simulator } = running
@@ -199,8 +203,9 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
     const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))
     const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, isRead)
     if (outcome._tag === "Done") return
-    // An unknown outcome is excused if the leader has changed and pre-vote is off. A server that is
-    // added again can then depose the leader with its higher term.
+    // An unknown outcome is excused if the leader has changed and pre-vote is off. Without
+    // pre-vote, a removed server keeps raising its term, and can depose the leader once it is added
+    // again.
     const isDeposed = !completeSettings(plan).preVote && (yield* cluster.leader) !== leader
     if ((outcome._tag === "Unknown" && !isDeposed) || simulator.nowMs > untilMs) {
       if (thrown !== undefined && !isRead) return
@@ -252,9 +257,10 @@ const mustChange = Effect.fnUntraced(function*(running: Running, operator: Opera
 })
 
 /**
- * Returns true if the plan's settings let a follower keep up with the writes of `loaded`. It can't
- * keep up with tiny replication windows, or if the log is compacted every few entries, so that it
- * needs one snapshot after another. Falling behind is then no bug.
+ * Returns true if the plan's settings let a follower keep up with the clients that the function
+ * `loaded` runs. A follower can't keep up if only little may be in flight to it at once. Nor can it
+ * if the log is compacted every few entries, because it then needs one snapshot after another.
+ * Falling behind is then no bug.
  */
 const takesLoad = (plan: Plan): boolean => {
   const { appendBytesMax, appendEntriesMax, inflightBytesMax, inflightMessagesMax, snapshotEntries } = completeSettings(
@@ -290,8 +296,8 @@ const loaded = Effect.fnUntraced(function*<A, E>(running: Running, draws: Draws,
 })
 
 /**
- * Checks that a server that joins while clients write becomes a voter, although it always lacks the
- * latest entries (rule M5).
+ * Checks that a server that joins while clients write becomes a voter, although the steady writes
+ * keep it a few entries behind (rule M5).
  */
 const mustPromote = Effect.fnUntraced(function*(running: Running, operator: Operator, draws: Draws) {
   const { cluster, plan, simulator } = running
@@ -352,7 +358,10 @@ export interface Recovered {
   readonly withinMs: number
 }
 
-/** Runs all checks of the recovery. `operating` ends when the operator has all its answers. */
+/**
+ * Runs all checks of the recovery. The effect `operating` waits until the simulated operator's
+ * planned requests have ended.
+ */
 export const recover = Effect.fnUntraced(function*(running: Running, operating: Effect.Effect<void>, draws: Draws) {
   const { operator } = running
   const { tookMs, withinMs } = yield* becomeWhole(running)

@@ -1,5 +1,5 @@
 /**
- * Clients of the key-value store and of the state machines beside it.
+ * A workload for a cluster that runs the key-value store and further, named state machines.
  *
  * @since 0.2.0
  */
@@ -120,8 +120,8 @@ export interface Options {
 }
 
 /**
- * Returns clients that use the key-value store and the given machines, each with the requests of a
- * workload of its own.
+ * Returns a workload whose clients use both the key-value store and the given state machines.
+ * `machines` maps the name of each machine to the workload that makes its requests.
  *
  * **Example** (A counter beside the store, on two seeds)
  *

@@ -1,7 +1,7 @@
 /**
- * The hooks by which Titan's own simulations add an operator's rarer tasks to a run, such as a new
- * disk or an upgrade of Titan (`test/simulation/maintenance`). These tasks test nothing in a user's
- * machine, so the runs of users have none.
+ * The hooks by which Titan's own simulations add an operator's rarer tasks to a run, such as
+ * replacing a disk or upgrading Titan (`test/simulation/maintenance`). These tasks test nothing in
+ * a user's state machine, so a user's simulation has none of them.
  */
 import type * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
@@ -13,11 +13,14 @@ import type { Injector } from "./Faults.ts"
 import type { Operator } from "./Operator.ts"
 
 export interface Task {
-  /** The task's number, by which a rerun keeps it or leaves it out, as it does with faults. */
+  /**
+   * The task's number. A rerun includes the task only if the option `keep` lists this number, just
+   * as with a fault.
+   */
   readonly number: number
   readonly atMs: number
   readonly kind: string
-  /** A seed that decides which servers it affects. */
+  /** A seed that decides which servers the task affects. */
   readonly luck: number
 }
 
@@ -47,8 +50,9 @@ export interface Maintainer {
 export interface Maintenance {
   readonly tasks: ReadonlyArray<Task>
   /**
-   * If true, the run uses `KeyValueWorkload` instead of its own workload, because
-   * `KeyValueWorkload` works at every feature level.
+   * If true, the run uses `KeyValueWorkload` instead of its own workload. A run that mixes releases
+   * of Titan needs that, because the single-key requests of `KeyValueWorkload` work at every
+   * feature level.
    */
   readonly usesSingleKeys: boolean
   readonly start: (stateMachine: Layer.Layer<StateMachine>) => Maintainer

@@ -1,9 +1,9 @@
 /**
- * An operator that changes the cluster while clients write and faults last. It adds, removes,
- * replaces, promotes and demotes servers, including the leader, makes several changes at once, and
- * transfers leadership. Its plan is data, so that a run can be repeated with any part left out. The
- * servers that an action affects are chosen when it happens, from the configuration that the asked
- * server believes to be in force.
+ * A simulated operator that changes the cluster's membership while clients write and faults happen.
+ * It adds, removes, replaces, promotes and demotes servers, including the leader, makes several
+ * changes at once, and transfers leadership. Its plan is data, so that a run can be repeated with
+ * any part left out. The plan names no servers. When an action is due, the operator picks a server
+ * to send it to, and then picks the affected servers from that server's configuration.
  *
  * @since 0.1.0
  */
@@ -121,7 +121,10 @@ export const describe = ({ kind, through }: PlannedAct): string => `${kind} thro
 const changeText = (change: Configuration.Change): string =>
   change._tag === "Add" ? `Add ${change.id} as ${change.becomes}` : `${change._tag} ${change.id}`
 
-/** A request of the operator: changes, or a transfer to a given server or to the best one. */
+/**
+ * A request of the operator: membership changes, or a leadership transfer. If `to` is `undefined`,
+ * the leader chooses its successor.
+ */
 type Order =
   | { readonly _tag: "Change"; readonly changes: ReadonlyArray<Configuration.Change> }
   | { readonly _tag: "Transfer"; readonly to: NodeId | undefined }
@@ -356,7 +359,7 @@ export class Operator {
       : Effect.succeed(false)
   }
 
-  /** Makes a request to `id`, and waits as long as an operator does. */
+  /** Sends a request to server `id`, and waits for the answer for up to the plan's `patienceMs`. */
   readonly ask = (id: NodeId, order: Order): Effect.Effect<Ended> =>
     Effect.gen({ self: this }, function*() {
       const added = order._tag === "Change" ? order.changes.filter(({ _tag }) => _tag === "Add") : []
@@ -381,9 +384,9 @@ export class Operator {
           orElse: () => Effect.succeed<Ended>({ _tag: "Unknown", message: "no answer in time" })
         })
       )
-      // The fault injector was told above to damage no snapshots, because that is unsafe while
-      // voters are being removed (see `#isUnwise`). Lift that, unless the outcome is unknown. The
-      // request may then still be waiting at a paused server, and reduce the voters later.
+      // Undo the `holdDamage` above, which keeps faults from damaging snapshots while voters are
+      // being removed (see `#isUnwise`). Keep the hold if the outcome is unknown, because the
+      // request may still be waiting at a paused server, and reduce the voters later.
       if (mayShrink(order) && ended._tag !== "Unknown") this.#injector.releaseDamage()
       const counted = ended._tag === "Refused" ? "refused" : ended._tag === "Unknown" ? "uncertain" : undefined
       this.counts[counted ?? (order._tag === "Change" ? "changed" : "transferred")]++
@@ -404,11 +407,14 @@ export class Operator {
   }
 
   /**
-   * Prepares the servers for the recovery after the faults. Starts every server that is or may be a
-   * member. Without leader stickiness (`isSticky`), it stops the others, as a real operator would
-   * have to, because they would disturb the members forever (thesis §4.2.3). It then also stops a
-   * server whose removal is not committed yet. That server's elections could interrupt every
-   * transfer of a snapshot that a member needs before the removal can commit.
+   * Prepares the servers for the recovery after the faults. With leader stickiness (`isSticky`), it
+   * starts all servers that the operator has switched off.
+   *
+   * Without stickiness, it starts only the servers that are or may be members. It stops the others,
+   * as a real operator would have to, because their elections would disturb the members forever
+   * (thesis §4.2.3). It also stops a server whose removal is not committed yet. A member may need a
+   * snapshot before that removal can commit, and the leaving server's elections could interrupt
+   * every transfer of the snapshot.
    */
   readonly tend = (isSticky: boolean): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {

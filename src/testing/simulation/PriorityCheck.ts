@@ -16,7 +16,7 @@ const ratio = 0.5
 
 /**
  * Extra time for the check, because a server pauses between its attempts to hand over leadership.
- * It covers the first three attempts.
+ * This time covers the pauses of its first three attempts.
  */
 const pausesMs = 30_000
 

@@ -1,6 +1,6 @@
 /**
- * Clients of a state machine from `StateMachine.make`, or of a plain object. The right answers come
- * from the machine's own reducer, applied to the log in order.
+ * A workload for a user's state machine, which comes from `StateMachine.make` or is a plain object.
+ * The expected answers come from the machine's own reducer, applied to the log in order.
  *
  * @since 0.1.0
  */
@@ -75,8 +75,8 @@ const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
 }
 
 /**
- * Returns true if a command has a request number. The leader's own entries have none: they begin
- * with the byte 0, which no request number does.
+ * Returns true if a command has a request number. The entries that the leader appends by itself
+ * have none. They begin with the byte 0, and an encoded request number never does.
  */
 const isTagged = (bytes: Uint8Array): boolean => withoutKey(bytes)[0] !== 0
 
@@ -106,8 +106,9 @@ const reportingTimes = (
 
 /**
  * Removes the request numbers before the user's machine sees the commands. Calls `saw` for every
- * command that a node applies. The wrapper drops the machine's member `timelines`, because the
- * command that begins a timeline has no request number.
+ * command that a node applies. The wrapper drops the machine's property `timelines`. With it, the
+ * leader would append a command that sets the cluster's timeline id, and that command has no
+ * request number.
  */
 const untagging = (
   machine: Layer.Layer<StateMachine.StateMachine>,
@@ -267,7 +268,8 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
 })
 
 /**
- * Returns clients of `machine` that make the requests that `options` draws.
+ * Returns a workload whose clients send the commands and queries that `options` draws to the
+ * machine `tested`.
  *
  * **When to use**
  *

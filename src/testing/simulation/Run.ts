@@ -1,6 +1,7 @@
 /**
- * One simulated run: real nodes on memory layers, with the clients and faults of a plan. When the
- * faults have ended, the cluster must recover within a time limit.
+ * One simulated run: real nodes with in-memory storage and network, and the clients and faults that
+ * a seed has planned (`Swarm.ts`). When the faults have ended, the cluster must recover within a
+ * time limit.
  *
  * @since 0.1.0
  */
@@ -53,13 +54,16 @@ export type Counts = {
   readonly leaders: number
   readonly committed: number
   readonly faults: number
-  /** The planned actions of the operator, and how many changes and transfers it saw succeed. */
+  /**
+   * `acts` counts the operator's planned actions. `changed` and `transferred` count the membership
+   * changes and leadership transfers that the operator saw succeed.
+   */
   readonly acts: number
   readonly changed: number
   readonly transferred: number
   /**
-   * The sessions that were opened, the number of times that one of their commands was sent again,
-   * and the commands that ended because their session expired.
+   * `sessions` counts the client sessions that were opened, `retried` the times that a session's
+   * command was sent again, and `expired` the commands that failed because their session expired.
    */
   readonly sessions: number
   readonly retried: number
@@ -83,11 +87,11 @@ export interface Report {
   readonly violation: { readonly property: string; readonly detail: string } | undefined
   /** The time until all nodes agreed, as a fraction of the time allowed. */
   readonly recovery: number
-  /** One line per event; empty unless requested. */
+  /** One line per event; empty without the option `trace`. */
   readonly trace: ReadonlyArray<string>
   /** The history of the clients, as JSON lines. */
   readonly history: string
-  /** Everything that happened; `undefined` unless requested. */
+  /** The data for the HTML picture of the run; `undefined` without the option `record`. */
   readonly recorded?: RecordedRun
 }
 
@@ -194,7 +198,7 @@ const scenario = Effect.fnUntraced(function*(
 type Options = {
   /** Keeps one line per event. Default false. */
   readonly trace?: boolean
-  /** Keeps everything that a picture of the run shows. Default false. */
+  /** Keeps everything that the HTML picture of the run needs. Default false. */
   readonly record?: boolean
 }
 
@@ -223,7 +227,7 @@ class Notes {
   /** Terms in which a leader has told another server to stand for election (a transfer). */
   readonly handedOver = new Set<number>()
   steps = 0
-  /** The first difference that the servers' own comparisons have found. */
+  /** The first difference that the servers have found when they compared their state hashes. */
   alarm: Violation | undefined
   readonly #simulator: Simulator
   readonly #isTraced: boolean
@@ -250,7 +254,10 @@ class Notes {
   }
 }
 
-/** Limits on what is recorded of a run. Beyond them, later events replace earlier ones. */
+/**
+ * Limits on what is recorded for the HTML picture of a run. Once a limit is reached, later events
+ * replace earlier ones.
+ */
 const recorded: Limits = { happenings: 500_000, states: 100_000, snapshotBytes: 512 << 20 }
 
 /** Starts the cluster of a run, and creates its operator. */
@@ -371,7 +378,10 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
 
 const hasOwnLayers = ({ storage, transport }: Plan): boolean => (storage ?? transport) !== undefined
 
-/** Stops the nodes after the run, because a user's Layers may hold files. No time passes. */
+/**
+ * Stops the nodes after the run, because a user's own storage or transport may hold open files. No
+ * simulated time passes.
+ */
 const closeLayers = ({ cluster, simulator }: Running): void => {
   const crashes = cluster.ids.map((id) => cluster.crash(id))
   const stop = () => simulator.run(Effect.all(crashes, { concurrency: "unbounded" }), { until: () => true })

@@ -1,7 +1,7 @@
 /**
  * A client with a session (thesis §6.3), for the nodes of a simulated cluster. It repeats each
- * unanswered command under the same number, at another node, until the command is answered or the
- * session has expired. Several of its commands may be under way.
+ * unanswered command with the same sequence number, at another node, until the command is answered
+ * or the session has expired. Several of its commands may be under way.
  */
 import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
@@ -25,10 +25,7 @@ interface Parts {
   readonly draws: Draws
   /** Chooses the next node to ask; `undefined` if none is up. */
   readonly choose: Effect.Effect<NodeId | undefined>
-  /**
-   * The time that the client waits for a node at first, in milliseconds. It doubles with each
-   * attempt.
-   */
+  /** The time limit of the first attempt, in milliseconds. It doubles with each further attempt. */
   readonly attemptMs: number
   /**
    * The longest pause after the first failed attempt, in milliseconds. The limit doubles with
@@ -121,8 +118,8 @@ export class SessionClient {
       const sequence = this.#next++
       const open = this.#open
       open.add(sequence)
-      // Remove the number from `open` even if the client gives up. It never sends this command
-      // again, and its next command tells the cluster so.
+      // Remove the sequence number from `open` even if the client gives up. The client never sends
+      // this command again, and `firstUnanswered` in its later commands tells the cluster so.
       return Effect.ensuring(
         this.#insist(command, { session, sequence }, open),
         Effect.sync(() => open.delete(sequence))
@@ -190,7 +187,10 @@ export class SessionClient {
   }
 }
 
-/** An error of a request. It states the outcome of the request (rule R4). */
+/**
+ * An error of a request. It says whether the request was not applied or its outcome is unknown
+ * (rule R4 of `docs/PROOF.md`).
+ */
 export interface RequestFailure {
   readonly outcome: "not-applied" | "unknown"
   readonly message: string

@@ -5,7 +5,8 @@ const runsMax = 200
 
 /**
  * Leaves out half of the faults at a time, then quarters, down to single ones. Yields the numbers
- * of the faults to try, and takes `true` if that run still fails in the same way.
+ * of the faults to keep in the next run. The caller passes `true` to `next` if that run still fails
+ * in the same way.
  */
 export function* attempts(numbers: ReadonlyArray<number>): Generator<ReadonlyArray<number>, void, boolean> {
   let left = numbers

@@ -1,6 +1,6 @@
 /**
- * Runs a program on one thread, with a simulated clock. A seed decides the order of everything in
- * it.
+ * Runs an Effect program on one thread, with a simulated clock. A seed decides the order in which
+ * its fibers run.
  *
  * @since 0.1.0
  */
@@ -58,7 +58,7 @@ export interface Options {
   readonly seed: number
   /**
    * The average number of operations after which a running fiber yields to others. With 0, the
-   * default, it yields when it waits and after 2048 operations.
+   * default, a fiber yields only when it waits or has run for 2048 operations.
    */
   readonly yieldEveryOps?: number
 }
@@ -69,8 +69,8 @@ export interface Options {
  *
  * **Gotchas**
  *
- * A program on it must not use another clock, other randomness, or input and output. Then the same
- * seed gives exactly the same run, and another seed gives another interleaving.
+ * A simulated program must not use another clock, other randomness, or real I/O. Only then does the
+ * same seed give exactly the same run. Another seed gives another interleaving.
  *
  * **Example** (Sleeping for an hour in no time)
  *
@@ -133,7 +133,9 @@ export class Simulator implements Scheduler.Scheduler, Scheduler.SchedulerDispat
     }
   }
 
-  /** Counts one more event in this instant. */
+  /**
+   * Counts a task or timer at the current simulated time. Throws `Livelock` if there are too many.
+   */
   #count(): void {
     if (this.#instantMs !== this.nowMs) {
       this.#instantMs = this.nowMs
@@ -144,7 +146,7 @@ export class Simulator implements Scheduler.Scheduler, Scheduler.SchedulerDispat
     }
   }
 
-  /** Takes any of the tasks that can run. */
+  /** Removes and returns a random one of the tasks that can run. */
   #next(): (() => void) | undefined {
     const count = this.#ready.length
     if (count < 2) return this.#ready.pop()

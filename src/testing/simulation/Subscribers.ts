@@ -41,8 +41,9 @@ export class Subscribers<S, C, R, Q, A> {
 
   #follow<T>(stream: Stream.Stream<T, unknown>, keep: (item: T) => void): Effect.Effect<unknown, never, Scope.Scope> {
     return Stream.runForEach(stream, (item) => Effect.sync(() => keep(item))).pipe(
-      // Subscribe again after `Malformed`, which can be temporary: faults may delay the feature
-      // level that subscriptions need, and a query may throw in some states.
+      // Subscribe again after a `Malformed` error, which can be temporary. Faults may keep the
+      // cluster from reaching the feature level that subscriptions need, and a query may throw in
+      // some states.
       Effect.retry({ while: (error) => error instanceof Malformed, schedule: Schedule.spaced(100) }),
       // A machine without events refuses the subscription, which is not a problem.
       Effect.catchIf(

@@ -30,8 +30,8 @@ export interface Clients {
   /** The fraction of requests that are reads, from 0 to 1. */
   readonly readRatio: number
   /**
-   * The fraction of clients that use `RaftClient`. The others ask any node directly, deposed
-   * leaders included.
+   * The fraction of clients that use `RaftClient`, which finds the leader. The others ask any node
+   * directly, deposed leaders included.
    */
   readonly followingRatio: number
   /**
@@ -43,8 +43,8 @@ export interface Clients {
   /** The longest time that a client waits for an answer, in milliseconds. */
   readonly patienceMs: number
   /**
-   * The fraction of clients that write through a session and repeat unanswered commands, and the
-   * number of clients that share a session.
+   * `sessionRatio` is the fraction of clients that write through a session and repeat unanswered
+   * commands. `sessionShare` is the number of clients that share one session.
    */
   readonly sessionRatio: number
   readonly sessionShare: number
@@ -74,7 +74,10 @@ export interface Plan extends TestedLayers {
   readonly operator: OperatorPlan | undefined
   /** The first term and index of the new cluster. Default: from 1. */
   readonly numbering?: Numbering
-  /** A final test: disks slow down or hang, and as many servers crash as the status allows. */
+  /**
+   * A final check of fault tolerance: some disks slow down or hang, and then as many servers crash
+   * as `titan status` says may fail.
+   */
   readonly drill?: Drill | undefined
   /** @internal */
   readonly maintenance?: Maintenance
@@ -105,7 +108,7 @@ export interface Overrides extends TestedLayers {
   /** Gives a session to all clients, or to none. Default: to some of them, in most runs. */
   readonly sessions?: boolean
   /**
-   * Changes the drawn plan, before `keep` applies.
+   * Changes the plan that the seed has decided, before `keep` removes faults from it.
    *
    * @internal
    */
@@ -163,7 +166,7 @@ const drawSize = (draws: Draws): number => draws.pick([3, 3, 3, 3, 5, 5, 5, 1, 2
 
 /**
  * Draws the settings for snapshots. Most runs take snapshots so often, and send them in such small
- * pieces, that one is always under way.
+ * pieces, that a snapshot is always being taken or sent.
  */
 const drawSnapshots = (draws: Draws): Partial<Settings.Settings> => {
   const isRare = draws.happens(0.2)
@@ -178,13 +181,14 @@ const drawSnapshots = (draws: Draws): Partial<Settings.Settings> => {
 }
 
 /**
- * For runs with lease reads: the clock drift that the leases are configured to tolerate, and the
- * rates of the nodes' clocks, from 0.9 to 1.1 times the test's.
+ * These two constants apply to runs with lease reads. The leases are configured to tolerate a clock
+ * drift of `clockDriftPercentMax`. A `ClockRate` fault picks one of `clockRatesOfLeases`, which
+ * stay within that drift.
  */
 const clockDriftPercentMax = 20
 const clockRatesOfLeases = [0.9, 0.95, 1.05, 1.1]
 
-/** Draws the settings that are not given. Some of them depend on given ones. */
+/** Draws the settings that `given` lacks. Some of the drawn settings depend on the given ones. */
 const drawSettings = (draws: Draws, given: Partial<Settings.Settings>): Partial<Settings.Settings> => {
   const drawnMs = draws.pick([50, 100, 150, 150, 300])
   const electionTimeoutMsMin = given.electionTimeoutMsMin ?? drawnMs
@@ -315,8 +319,8 @@ const drawFaults = (draws: Draws, ids: ReadonlyArray<NodeId>, options: FaultOpti
   const faults: Array<Omit<Planned, "number">> = []
   const drawAll = (kind: Kind): void => {
     const everyMs = electionMs * draws.pick([2, 4, 10, 25])
-    // In a relay, each fault of this kind begins when the one before it ends. So one node comes
-    // back just as another one goes away.
+    // If `isRelay` is true, each fault of this kind begins when the one before it ends. So one node
+    // comes back just as another one goes away.
     const isRelay = draws.happens(0.4)
     const longestMs = electionMs * draws.pick([1, 2, 4, 8])
     for (let fromMs = draws.below(everyMs); fromMs < faultyMs;) {
@@ -337,7 +341,10 @@ const drawFaults = (draws: Draws, ids: ReadonlyArray<NodeId>, options: FaultOpti
   }))
 }
 
-/** Draws occasional changes of the cluster, of a few kinds. */
+/**
+ * Draws the operator's actions: membership changes and leadership transfers of a random subset of
+ * kinds.
+ */
 const drawActs = (
   draws: Draws,
   { electionMs, faultyMs, firstNumber }: Pick<FaultOptions, "electionMs" | "faultyMs"> & {
@@ -388,7 +395,8 @@ export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
 }
 
 /**
- * Returns the numbers of all faults and operator actions of a plan, and of its drill.
+ * Returns the numbers of all faults and operator actions of a plan, and that of its final
+ * fault-tolerance check (`drill`).
  *
  * **Example** (Leaving out the first fault)
  *
@@ -470,8 +478,8 @@ const drawOperator = (
 })
 
 /**
- * Returns the numbering of the cluster. One cluster in four derives its first term and index from a
- * clock, as all clusters do outside of tests. Here the clock's values are small.
+ * Decides the first term and log index of the cluster. Real clusters derive both from a clock. One
+ * simulated cluster in four does so too, with small clock values, and the others count from 1.
  */
 const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
   if (seed % 8 !== 4 && seed % 8 !== 6) return {}
@@ -499,7 +507,8 @@ const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
 export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   OwnLayers.check(overrides)
   const draws = new Draws(Math.imul(seed, 0x9e3779b1))
-  // A separate random generator, so that its draws don't change those of the rest of the plan.
+  // `changing` decides about the operator and the sessions. It is a separate random generator, so
+  // that these draws don't change the rest of the plan.
   const changing = new Draws(Math.imul(seed, 0xc2b2ae35) ^ 0x27d4eb2f)
   const hasOperator = changing.happens(0.6)
   const size = overrides.size ?? drawSize(draws)

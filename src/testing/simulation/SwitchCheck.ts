@@ -11,7 +11,7 @@ import { becomeWhole, patienceMs, type Running } from "./LivenessCheck.ts"
 
 /**
  * The number of extra requests after the switch to the new version. Faults may delay the switch
- * until the clients have ended, and the new version would then go untested.
+ * until the run's clients have stopped, and the new version would then go untested.
  */
 const requests = 60
 

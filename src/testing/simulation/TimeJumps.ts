@@ -1,6 +1,6 @@
 /**
- * Makes the timers of state machines fire although a run lasts only seconds, by moving the date of
- * all nodes forward to the earliest timer. A run without timers is not affected.
+ * Makes the timers of state machines fire although a run lasts only seconds, by moving the wall
+ * clocks of all nodes forward to the earliest timer. A run without timers is not affected.
  */
 import * as Effect from "effect/Effect"
 import { hostedBy } from "../../services/machine/interface/HostedMachines.ts"
@@ -16,8 +16,8 @@ const jumpsAtEndMax = 20
 const jumpMsMax = 10 * 366 * 86_400_000
 
 /**
- * The wait after a jump. The leader notices the new date at its next heartbeat, which in most runs
- * comes sooner than this.
+ * The wait after a jump. The leader notices the new wall time at its next heartbeat, which in most
+ * runs comes sooner than this.
  */
 const firingMs = 100
 
@@ -48,8 +48,8 @@ export class TimeJumps {
   }
 
   /**
-   * Now and then moves the date to the next timer, so that timers fire between commands and under
-   * faults.
+   * Called before each client request. Now and then it moves the wall clocks to the next timer, so
+   * that timers fire between commands and during faults.
    */
   onRequest(): void {
     const { plan: { faultyMs }, simulator: { nowMs } } = this.#running

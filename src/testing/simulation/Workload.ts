@@ -23,19 +23,21 @@ export interface Session {
   /** The state machine of every node. */
   readonly stateMachine: Layer.Layer<StateMachine>
   /**
-   * The state machine of an earlier program. If there is one, the cluster begins with it, and its
-   * nodes restart with `stateMachine` one by one while the faults go on.
+   * The state machine of an earlier release, for a simulated rolling deployment. If there is one,
+   * the cluster begins with it, and the nodes restart with `stateMachine` one by one while the
+   * faults go on.
    */
   readonly earlierStateMachine?: Layer.Layer<StateMachine>
   /**
-   * Also rolls the deployment back once, and waits for the switch of versions at its end.
+   * If true, the deployment is rolled back once before it is completed. At its end, the run waits
+   * until the cluster has switched to the new version of the state machine.
    *
    * @internal
    */
   readonly rollsBack?: boolean
   /**
-   * Returns a mistake found in the tested program. It is reported in place of the violation that it
-   * has caused.
+   * Returns a mistake that the workload has found in the user's program. The run reports this
+   * mistake instead of the violation that the mistake has caused.
    *
    * @internal
    */
@@ -46,8 +48,8 @@ export interface Session {
    */
   readonly needsNoEntry?: (command: Uint8Array) => boolean
   /**
-   * Waits until earlier requests can no longer delay new ones. The liveness check begins after
-   * that.
+   * Waits until the workload's earlier requests, such as open SQL transactions, can no longer delay
+   * new ones. The liveness check runs it before each request that must be answered in time.
    */
   readonly settle?: Effect.Effect<void>
   /**
@@ -72,7 +74,7 @@ export interface Session {
   readonly counts: () => { readonly done: number; readonly notApplied: number; readonly unknown: number }
   /** The history as JSON lines. */
   readonly history: () => string
-  /** The requests for the picture of a run, also those without an answer yet. */
+  /** Returns the requests for the HTML picture of a run, including those without an answer yet. */
   readonly calls?: () => ReadonlyArray<RecordedCall>
 }
 
@@ -97,6 +99,9 @@ export interface Session {
  * @since 0.1.0
  */
 export interface Workload {
-  /** `nowNs` returns the time of a request's call or return. It rises with every call. */
+  /**
+   * `nowNs` returns the timestamp for the beginning or the end of a request, in nanoseconds. Each
+   * result is higher than the one before.
+   */
   readonly start: (options: { readonly draws: Draws; readonly nowNs: () => number }) => Session
 }

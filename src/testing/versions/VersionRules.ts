@@ -1,7 +1,7 @@
 /**
  * During a rolling deployment, servers with the *previous* and the *next* release of a user's
  * program apply the same log. This module checks the rules that the two must keep for that to be
- * safe. Each check throws a `Violation`.
+ * safe. A check that fails throws a `Violation`.
  */
 import * as Equal from "effect/Equal"
 import { identity } from "effect/Function"
@@ -71,7 +71,10 @@ const unreadable = (what: string, value: unknown, reason: string): Violation =>
     `the new program cannot read the ${what} ${lineOf(value)}: ${reason}\n${useUpgrade}`
   )
 
-/** Returns a state of the previous program as the next one reads it from a snapshot. */
+/**
+ * Encodes a state as the previous program would in a snapshot, and decodes it with the next
+ * program.
+ */
 export const restored = ({ next, previous }: Twins, state: unknown): unknown => {
   try {
     return next.content.decode(previous.content.encode(state, latestEncodings.initial))
@@ -278,8 +281,9 @@ const ignores = (definition: Definition, before: unknown, bytes: Uint8Array, at:
 }
 
 /**
- * Throws if the user's `isKnown` accepts a command that the version `from` silently ignores,
- * although `to` acts on it. Its caller would see a success, and the command would be lost.
+ * Checks `isKnown`, the user's function that says which commands of newer clients the older version
+ * `from` may apply. Throws if `isKnown` accepts a command that `from` silently ignores, although
+ * `to` acts on it. The client would see a success, and the command would be lost.
  */
 export const checkKnown = (from: Definition, to: Definition, state: unknown, bytes: Uint8Array, at: EntryId): void => {
   const isLost = attempted(() => {

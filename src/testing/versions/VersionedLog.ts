@@ -1,7 +1,8 @@
 /**
- * Replays the log of a deployment, each entry with the version that was in force for it, and runs
- * the checks of `VersionRules.ts`. This finds a mistake even if no fault has made it visible, and
- * the report names the cause instead of a symptom.
+ * Replays the log of a simulated rolling deployment from the *previous* to the *next* release of a
+ * user's program. Applies each entry with the version of the state machine that was in force for
+ * it, and runs the checks of `VersionRules.ts`. This finds a mistake even if no fault has made it
+ * visible, and the report names the cause instead of a symptom.
  */
 import * as Arr from "effect/Array"
 import * as Result from "effect/Result"
@@ -101,8 +102,8 @@ class Fold {
     const { invariant, isRefusal, next } = this.#programs
     const { codecs, version } = definition
     const command = codecs.command.decode(bytes)
-    // Report bugs only in the newest version, because the deployment may be the fix for an older
-    // one.
+    // Report bugs only in the newest version, because the deployment may be meant to fix a bug in
+    // an older version.
     const isNewest = definition === Arr.lastNonEmpty(next)
     const { events = [], result, state, timers = {} } = Result.getOrThrowWith(
       Result.try(() => Rules.applied(definition, before, bytes, at)),
@@ -133,8 +134,8 @@ class Fold {
       : versionSchemasOf(this.#programs.next).convert(command.bytes, from, version)
     const isTimer = command.version !== undefined
     const both = isTimer ? undefined : this.#twinsOf(before.definition)
-    // A leader accepts a command that only the next program knows only once all servers run that
-    // program. So from such a command on, the replay uses the next program.
+    // If the previous program doesn't know a command, the leader accepts it only once all servers
+    // run the next program. So from such a command on, the replay uses the next program.
     const isNew = CommandLevels.read(bytes).level > (declared().levels?.supported ?? 0)
       || (both !== undefined && Rules.isAddition(both, bytes))
     const held = isNew ? this.#inNextProgram(before) : before

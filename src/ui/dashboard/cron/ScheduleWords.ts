@@ -120,7 +120,8 @@ const weekdayText = (days: ReadonlyArray<number>): string => {
 }
 
 const dayText = (days: Values, inMonths: Values, onWeekdays: Values): string | undefined => {
-  // If both are set, the schedule runs on days that match either. That case gets no description.
+  // If both the day of the month and the weekday are set, the schedule runs on days that match
+  // either. That case gets no description.
   if (days !== undefined && onWeekdays !== undefined) return undefined
   const monthNames = inMonths === undefined ? undefined : listed(inMonths.map((month) => months[month - 1] ?? ""))
   if (onWeekdays !== undefined) {
@@ -133,7 +134,10 @@ const dayText = (days: Values, inMonths: Values, onWeekdays: Values): string | u
     : `on ${listed(days.map(String))} ${monthNames}`
 }
 
-/** Example: "at 03:00, Monday to Friday". Returns `undefined` for unusual expressions. */
+/**
+ * Describes a cron expression, such as "at 03:00, Monday to Friday". Returns `undefined` for
+ * unusual expressions.
+ */
 export const inWords = (schedule: string): string | undefined => {
   const given = schedule.trim().split(/\s+/)
   if (given.length < 5 || given.length > 6) return undefined

@@ -1,4 +1,7 @@
-/** Runs a statement that the user types. It only reads, until the user has confirmed a change. */
+/**
+ * An editor for SQL statements. A statement first runs read-only. If it would write, the user must
+ * confirm it before it takes effect.
+ */
 import type { VNode } from "preact"
 import { useEffect, useMemo, useRef, useState } from "preact/hooks"
 import { counted } from "../../../services/text/Wording.ts"
@@ -83,7 +86,7 @@ export const Query = ({ database, given, onChange }: {
     void read(given.sql)
     panel.current?.scrollIntoView({ block: "nearest" })
   }, [given])
-  // Memoized, because the page renders again with every status of the cluster.
+  // Memoized, because the page renders again each time the cluster's status is updated.
   const rows = useMemo(() => result !== undefined && result.columns.length > 0 && <Rows result={result} />, [result])
   const onInput = (text: string) => {
     setSql(text)

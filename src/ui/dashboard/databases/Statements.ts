@@ -1,4 +1,4 @@
-/** The statements of the page "Databases", and their results as text. */
+/** Runs the SQL statements of the dashboard page "Databases", and formats their results as text. */
 import { byteSize } from "../../../services/text/Wording.ts"
 import { RequestFailed, send } from "../state/Requests.ts"
 
@@ -86,8 +86,9 @@ export interface Size {
 }
 
 /**
- * Measures a table and its indexes. It counts the cells of leaf pages as rows, and for a table
- * without a rowid also those of inner pages, which hold rows too.
+ * Measures a table and its indexes with SQLite's `dbstat`. The number of rows is the number of
+ * cells in the B-tree's leaf pages. For a table without a rowid, the cells of inner pages count
+ * too, because they also hold rows.
  */
 const sizeSql = `select s.type, (
     select json_array(count(*), total(pgsize), total(iif(pagetype = 'leaf' or not :hasRowid, ncell, 0)))

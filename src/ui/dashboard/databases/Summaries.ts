@@ -1,4 +1,7 @@
-/** Lists a cluster's databases from the servers' statuses, so that no request is needed. */
+/**
+ * Lists a cluster's databases from the server statuses that the dashboard already has, so that no
+ * further request is needed.
+ */
 import { databaseLimitedBy } from "../../../server/health/LimitAdvice.ts"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { Limit } from "../../../services/status/Limit.ts"

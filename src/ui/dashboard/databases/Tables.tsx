@@ -1,4 +1,7 @@
-/** The tables of a database. Nothing here is polled, because measuring a table reads its pages. */
+/**
+ * The tables of a database. The list isn't refreshed periodically, because measuring the size of a
+ * table makes the server read the table's pages.
+ */
 import type { VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
 import { byteSize } from "../../../services/text/Wording.ts"
@@ -39,7 +42,8 @@ const useTables = (database: string, version: number) => {
       if (stop.signal.aborted) return
       setTables(found)
       setSizes(new Map())
-      // Measure one table at a time, so that the server's other SQL readers stay free for programs.
+      // Measure one table at a time, so that the dashboard occupies only one of the server's SQL
+      // readers. The others stay free for the queries of applications.
       for (const table of found.filter(isStored).slice(0, quickTablesMax)) {
         if (!stop.signal.aborted) await update(table, pagesMax.quick)
       }

@@ -9,7 +9,10 @@ const readMs = 2000
 const tickMs = 500
 
 interface Remaining {
-  /** When the lease ends, by `performance.now`, which is unaffected if the system clock is set. */
+  /**
+   * The end of the lease on the clock of `performance.now`, which doesn't jump if the system clock
+   * is changed.
+   */
   readonly endMs?: number | undefined
   readonly problem?: string
 }
@@ -24,7 +27,10 @@ const readRemaining = async (lease: string): Promise<Remaining> => {
   }
 }
 
-/** Counts down, and asks the leader regularly, because a client can renew the lease. */
+/**
+ * Counts down the remaining time of a lease. It asks the leader for that time again regularly,
+ * because a client can renew the lease.
+ */
 const RemainingTime = ({ lease }: { readonly lease: string }): VNode => {
   const [{ endMs, problem = "" }, set] = useState<Remaining>({})
   const [, tick] = useState(0)
