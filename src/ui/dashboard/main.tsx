@@ -37,8 +37,8 @@ const Dashboard = (): VNode => {
   const [attempt, setAttempt] = useState(0)
   const cluster = useConnection(attempt)
   /**
-   * The 401 error from before the user entered a new token. While it is still the current problem,
-   * the new token is being checked.
+   * The 401 error that was showing when the user entered a new token. As long as `cluster.problem`
+   * is still this object, the server hasn't answered for the new token.
    */
   const [earlier, setEarlier] = useState<RequestFailed>()
   const [isEnabled, enable] = useState(false)
@@ -64,8 +64,8 @@ const Dashboard = (): VNode => {
     (path === "databases" && databasesOf(view).length === 0) || (path === "machines" && machinesOf(view).length === 0)
   const linked = pages.filter(([path]) => seesPage(limits, path) && (path === page || !isEmpty(path)))
   const isRefused = role === "read" || !writesSomewhere(limits)
-  // With a token, wait until the server has sent its rights, because a page's requests depend on
-  // them.
+  // If the user has entered a token, wait until the server has sent the token's rights. They
+  // determine which requests a page may send.
   const isWaiting = shown !== "" && token.get() !== "" && role === undefined && view === undefined
   return (
     <ClusterProvider value={cluster}>

@@ -79,7 +79,7 @@ export const differences = (before: string, after: string): ReadonlyArray<Line> 
   ]
 }
 
-/** A part of the differences, or a number of equal lines that are left out. */
+/** A line to show, or a placeholder for a run of unchanged lines that are left out. */
 export type Part = Line | { readonly kind: "omitted"; readonly lines: number }
 
 /** Leaves out equal lines that are further than `context` lines from a difference. */

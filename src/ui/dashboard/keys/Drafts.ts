@@ -18,7 +18,7 @@ export interface Draft {
    */
   readonly seen: StoredKey | undefined
   /**
-   * The text before the user's edits, with its original line breaks, which the editor turns into
+   * The text before the user's edits. It keeps its original line breaks, whereas `text` has only
    * `\n`.
    */
   readonly original: string
@@ -26,7 +26,7 @@ export interface Draft {
   readonly isHex: boolean
   /** The value is too long for an editor, so only a file can replace it. */
   readonly isLong: boolean
-  /** False until the text differs from what is stored. */
+  /** True once the user has typed, chosen a file or restored an earlier version. */
   readonly isChanged: boolean
   readonly state: State
   /** A file that is stored instead of `text`. */
@@ -59,7 +59,10 @@ export const begin = (seen: StoredKey | undefined, other?: Uint8Array<ArrayBuffe
   return { ...draft, original, text: isHex ? original : toEditor(original), isLong: false }
 }
 
-/** Returns the value to store, or `undefined` while the text is not hex or a file is missing. */
+/**
+ * Returns the value to store. Returns `undefined` if the user has typed invalid hex, or has not yet
+ * chosen a file for a long value.
+ */
 export const bytesOf = ({ file, isHex, isLong, original, text }: Draft): Uint8Array<ArrayBuffer> | undefined => {
   if (file !== undefined) return file.bytes
   if (isLong) return undefined

@@ -1,7 +1,7 @@
 /**
  * Converts between stored text and the text in the browser's editor, which knows only `\n` as a
- * line break and hides a byte order mark. Everything that the user doesn't change keeps its exact
- * bytes.
+ * line break and hides a byte order mark. The text before the user's first edit and after the last
+ * one keeps its exact bytes.
  */
 
 const lineBreak = /\r\n?|\n/g
@@ -48,8 +48,8 @@ const commonEnd = (a: string, b: string, start: number): number => {
 }
 
 /**
- * Returns the text to store, after the user has edited `original`. New lines get the line break
- * that the text uses most.
+ * Returns the text to store, given the stored text `original` and the editor's text `edited`.
+ * Between the first and the last edit, all line breaks become the kind that `original` uses most.
  */
 export const ofEditor = (original: string, edited: string): string => {
   const stored = withoutMark(original)

@@ -35,7 +35,10 @@ const Status = ({ state }: { readonly state: State }): VNode | null => {
   }
 }
 
-/** Shows both versions after a change elsewhere, and lets the user decide. */
+/**
+ * Shows the stored value beside the draft after another client has changed the key. The user can
+ * overwrite that change or discard the draft.
+ */
 const Conflict = ({ draft, onDraft, onOverwrite, stored }: {
   readonly draft: Draft
   readonly stored: StoredKey | undefined
@@ -110,8 +113,8 @@ const Content = ({ draft, onDraft }: Pick<Props, "draft" | "onDraft">): VNode =>
 export const Editor = ({ draft, isAllowed, keyName, onDraft, stored }: Props): VNode => {
   const { state } = draft
   const isSaving = isBusy(draft)
-  // A save can report a conflict before the watch delivers that change. Then use the version from
-  // the save's answer, which is newer than `stored`.
+  // `stored` is updated by a watch, which can lag. If a save has reported a conflict that `stored`
+  // doesn't show yet, use the newer value from the save's answer.
   const isBehind = state._tag === "Conflict" && stored?.revision === draft.seen?.revision
   const now = isBehind ? state.stored : stored
   const isConflict = !isSaving && now?.revision !== draft.seen?.revision

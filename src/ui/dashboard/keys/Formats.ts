@@ -88,7 +88,7 @@ export const toHex = (bytes: Uint8Array): string => {
   return rows.join("\n")
 }
 
-/** Returns the bytes of hexadecimal digits, or `undefined` if there is anything else. */
+/** Parses hex digits and ignores whitespace. Returns `undefined` if the text is not valid hex. */
 export const ofHex = (text: string): Uint8Array<ArrayBuffer> | undefined => {
   const digits = text.replaceAll(/\s+/g, "")
   if (digits.length % 2 !== 0 || !/^[\da-f]*$/i.test(digits)) return undefined

@@ -1,8 +1,8 @@
 /**
- * Reads the changes of one key, latest first. From a version that was written at revision N, it
- * finds the previous one by reading the key, without its value, at revision N - 1. That costs
- * little even for large values. It doesn't show when the key was deleted, so a watch supplies the
- * deletions.
+ * Reads the changes of one key, latest first. To find the version before one that was written at
+ * revision N, this module reads the key at revision N - 1. Such a read leaves out the value, so it
+ * is cheap. Reads can't tell when the key was deleted, so the deletions come from a watch that
+ * replays past events.
  */
 import { type Key, toBase64 } from "../state/KeyNames.ts"
 import { RequestFailed, subscribe } from "../state/Requests.ts"

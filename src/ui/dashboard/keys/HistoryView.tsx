@@ -56,7 +56,7 @@ const valueAt = async (key: Key, change: PastChange | undefined): Promise<Stored
 interface DifferenceProps {
   readonly keyName: Key
   readonly change: PastChange
-  /** The change before, if history has it. */
+  /** The key's change before `change`. `undefined` if there is none, or it is not loaded. */
   readonly previous: PastChange | undefined
   readonly present: StoredKey | undefined
   /**
@@ -115,7 +115,10 @@ const Difference = ({ change, keyName, onRestore, present, previous }: Differenc
   )
 }
 
-/** Returns the last digits of a long revision, because all revisions begin with the same ones. */
+/**
+ * Shortens a long revision to its last digits. A cluster's revisions start at a large number, so
+ * their leading digits rarely differ.
+ */
 const shortRevision = (revision: number): string => {
   const digits = String(revision)
   return digits.length > 8 ? `…${digits.slice(-6)}` : digits

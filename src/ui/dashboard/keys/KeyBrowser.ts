@@ -1,6 +1,6 @@
 /**
- * The open part of the tree of keys. Reads each prefix when it is opened, and keeps it up to date
- * with a watch.
+ * Holds the data for the expanded part of the tree of keys. Each prefix is read when the user
+ * expands it, and a watch then keeps it up to date.
  */
 import { type Key, parentOf } from "../state/KeyNames.ts"
 import { RequestFailed, subscribe } from "../state/Requests.ts"
@@ -10,7 +10,10 @@ import { RecentChanges } from "./RecentChanges.ts"
 import { messageOf, readListing } from "./StoreRequests.ts"
 import * as WatchEvents from "./WatchEvents.ts"
 
-/** `undefined` means that changes may have been missed, so everything must be read again. */
+/**
+ * Receives changes of keys. It gets `undefined` if changes may have been missed, and must then read
+ * its keys again.
+ */
 type OnChanges = (changes: ReadonlyArray<Listing.Change> | undefined) => void
 
 const entriesPerPage = 200
@@ -59,7 +62,7 @@ export class KeyBrowser {
     this.#onUpdate()
   }
 
-  /** Opens the prefixes that contain a key. */
+  /** Expands all ancestors of `path`, so that its row is visible in the tree. */
   async reveal(path: Key): Promise<void> {
     const prefixes: Array<Key> = []
     for (let prefix = parentOf(path); prefix !== ""; prefix = parentOf(prefix)) prefixes.push(prefix)
@@ -148,7 +151,9 @@ export class KeyBrowser {
     for (const listener of this.#listeners) listener(undefined)
   }
 
-  /** Watches all keys until `signal` aborts. Connects again where the last connection has ended. */
+  /**
+   * Watches all keys until `signal` aborts. After a lost connection, it resumes at the last event.
+   */
   async watch(signal: AbortSignal): Promise<void> {
     let position = WatchEvents.beginning
     while (!signal.aborted) {

@@ -74,7 +74,8 @@ const ShownValue = ({ at, hasFocus, keyName, onEdit }: ValueProps & {
   const { stored } = at
   const isMissing = stored === undefined
   useEffect(() => {
-    // When the key is deleted, the button that had the focus disappears, so move the focus here.
+    // When the key is deleted, the "Delete" button disappears and loses the focus. Move the focus
+    // to the button "Create this key".
     if (isMissing && document.activeElement === document.body) edit.current?.focus()
   }, [isMissing])
   return (

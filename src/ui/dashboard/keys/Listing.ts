@@ -14,11 +14,11 @@ export interface Change {
   readonly version: number
 }
 
-/** A key, or a prefix with keys. */
+/** One item of a listing: a key, or a longer prefix that stands for all keys below it. */
 export interface Entry {
   readonly path: Key
   readonly isPrefix: boolean
-  /** The number of keys: 1 for a key. */
+  /** The number of keys below a prefix, or 1 if the entry is a key. */
   readonly count: number
   /** When the last change arrived, in milliseconds since 1970. 0 if there was none. */
   readonly changedMs: number
@@ -46,7 +46,7 @@ const entryPath = (prefix: Key, key: Key): Key => {
 
 const isPrefix = (prefix: Key, path: Key): boolean => path.length > prefix.length && path.endsWith("/")
 
-/** Groups keys, which are in order and all begin with `prefix`. */
+/** Turns sorted keys, which all begin with `prefix`, into the entries of its listing. */
 export const group = (prefix: Key, keys: ReadonlyArray<Key>): ReadonlyArray<Entry> => {
   const entries: Array<{ path: Key; isPrefix: boolean; count: number; changedMs: number }> = []
   for (const key of keys) {
@@ -75,8 +75,8 @@ const countChange = ({ type, version }: Change): number => type === "delete" ? -
 const compare = (a: Entry, b: Entry): number => a.path < b.path ? -1 : a.path > b.path ? 1 : 0
 
 /**
- * Applies changes, which must all be later than the listing. Returns the same listing if none
- * concerns it.
+ * Returns the listing with `changes` applied. The changes must be newer than the revision at which
+ * the listing was read. Returns the same object if no change is below its prefix.
  */
 export const apply = (listing: Listing, changes: ReadonlyArray<Change>, nowMs: number): Listing => {
   const { next, prefix, start } = listing

@@ -58,7 +58,7 @@ export const NewKey = ({ onClose, prefix }: { readonly prefix: Key; readonly onC
           aria-describedby="new-key-problem"
           onInput={({ currentTarget }) => setText(currentTarget.value)}
           onKeyDown={(event) => {
-            // Shift and Enter add a line break, which a key can contain.
+            // Enter submits the form. Shift+Enter adds a line break, because a key can contain one.
             if (event.key !== "Enter" || event.shiftKey || event.isComposing) return
             event.preventDefault()
             void submit()

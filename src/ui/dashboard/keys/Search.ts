@@ -1,4 +1,4 @@
-/** Finds keys by the text that they contain. */
+/** Finds keys whose names contain a text. Values are not searched. */
 import { endOf, type Key, ofText, ownPrefix, toText } from "../state/KeyNames.ts"
 import type { Change } from "./Listing.ts"
 import type { KeyPage } from "./StoreRequests.ts"

@@ -1,4 +1,4 @@
-/** The keys that contain a text. */
+/** The results of a search: the keys whose names contain the search text. */
 import type { VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
 import { counted } from "../../../services/text/Wording.ts"

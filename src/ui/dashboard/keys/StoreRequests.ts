@@ -1,6 +1,7 @@
 /**
- * Requests for keys. Most are transactions, because these can name keys that are not text, keep the
- * lease of a key, and return the present value when a condition does not hold.
+ * The dashboard's requests to the key-value store. Most are transactions, because a transaction can
+ * name a key that is not text, keep a key's lease, and return the current value if a condition
+ * fails.
  */
 import { decodeBase64 } from "../../Base64.ts"
 import { endOf, type Key, ofItem, toBase64 } from "../state/KeyNames.ts"
@@ -85,7 +86,7 @@ export const readVersion = async (key: Key, revision: number): Promise<Version |
   return item === undefined ? undefined : toVersion(item)
 }
 
-/** The most keys in one list. */
+/** The most keys that one `GET /v1/kv` request asks for. */
 const listLimitMax = 1000
 
 /** Asks for the keys from `start` on and before `end`. Without `limit`, only counts them. */
@@ -166,9 +167,9 @@ export interface ListingAt {
 }
 
 /**
- * Reads at least `entriesMin` keys and prefixes directly below `prefix`, if there are so many.
- * Skips the keys below each of these prefixes, and only counts them. All requests read the store at
- * the same revision.
+ * Reads one page of the keys and sub-prefixes directly below `prefix`, beginning at `start`. The
+ * page has at least `entriesMin` entries, unless fewer are left. For a sub-prefix, the page holds
+ * only the number of its keys. All requests read the store at the same revision.
  */
 export const readListing = async (prefix: Key, start: Key, entriesMin: number): Promise<ListingAt> => {
   let entries: ReadonlyArray<Listing.Entry> = []

@@ -1,4 +1,4 @@
-/** Keeps one key up to date. */
+/** A hook that reads the selected key from the store, and reads it again when it changes. */
 import { useEffect, useState } from "preact/hooks"
 import type { Key } from "../state/KeyNames.ts"
 import type { KeyBrowser } from "./KeyBrowser.ts"
@@ -9,7 +9,9 @@ export interface Current {
   /** `undefined` until the first answer. */
   readonly at: KeyAt | undefined
   readonly problem: string | undefined
-  /** When another client's change arrived, in milliseconds since 1970. 0 if there was none. */
+  /**
+   * When the page last saw the key change, in milliseconds since 1970. 0 if it has seen no change.
+   */
   readonly changedMs: number
 }
 

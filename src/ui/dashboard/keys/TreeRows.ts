@@ -28,7 +28,7 @@ export interface Tree {
   readonly problems: ReadonlyMap<Key, string>
 }
 
-/** Moves Titan's own records to the end. */
+/** Moves the prefix `_titan/`, which holds Titan's internal keys, to the end. */
 const ownLast = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
   const own = entries.filter(({ path }) => path === ownPrefix)
   return own.length === 0 ? entries : [...entries.filter(({ path }) => path !== ownPrefix), ...own]

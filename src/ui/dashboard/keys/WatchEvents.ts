@@ -1,6 +1,7 @@
 /**
- * Reads the events of `GET /v1/watch`, and remembers the position from which another watch has to
- * continue.
+ * Parses the events of `GET /v1/watch`, and tracks the position from which the watch resumes after
+ * a lost connection. The server may split the changes of one revision over several events. Only the
+ * last of these events has an `id`.
  */
 import { type Key, ofItem } from "../state/KeyNames.ts"
 import type { ServerSentEvent } from "../state/Requests.ts"
@@ -15,7 +16,7 @@ interface ChangeJson {
 
 /** The position of a watch. */
 export interface Position {
-  /** The `id` of the last complete event. Absent before the first. */
+  /** The `id` of the last event that had one. Absent until the watch has started. */
   readonly id?: string
   /** Changes of a revision whose last event has not arrived yet. */
   readonly partial: ReadonlyArray<Change>

@@ -1,4 +1,4 @@
-/** Writes of one key, and what to do when the answer to one is lost. */
+/** Sends a write or deletion of one key, and finds out its outcome if the answer is lost. */
 import { RequestFailed } from "../state/Requests.ts"
 import type { StoredKey, Written } from "./StoreRequests.ts"
 
@@ -7,7 +7,7 @@ export type Wanted = Uint8Array | undefined
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && a.every((byte, i) => byte === b[i])
 
-/** The outcome of a write. All but `Written` leave the decision to the user. */
+/** The outcome of a write. Unless it is `Written`, the user decides whether to try again. */
 export type Outcome =
   | { readonly _tag: "Written" }
   /** Another client has changed the key, so nothing was written. */
@@ -19,9 +19,11 @@ export type Outcome =
   | { readonly _tag: "Missing" }
 
 /**
- * Infers the outcome of a write whose answer was lost, by looking at the key as it is now. Sending
- * the write again is safe even if the first one still arrives, because each applies only to the
- * revision that the user saw.
+ * Infers the outcome of a write whose answer was lost. `seen` is the key as the user saw it before
+ * the write, and `now` is the key as read afterwards.
+ *
+ * After `Missing`, the user can safely send the write again. Both copies require the revision of
+ * `seen`, so at most one of them is applied.
  */
 export const outcomeOf = (seen: StoredKey | undefined, wanted: Wanted, now: StoredKey | undefined): Outcome => {
   const isWritten = wanted === undefined ? now === undefined : now !== undefined && isSame(now.value, wanted)

@@ -1,4 +1,7 @@
-/** The dialog that ends a lease. It says which locks and keys that releases, and asks first. */
+/**
+ * The dialog that ends a lease. It lists the locks and keys that would be lost, and asks the user
+ * to confirm.
+ */
 import type { VNode } from "preact"
 import { useLayoutEffect, useRef, useState } from "preact/hooks"
 import { VisibleText } from "../keys/KeyText.tsx"

@@ -37,8 +37,8 @@ export class EtcdLocks {
   }
 
   /**
-   * Looks for keys of etcd locks among the keys of `leases`. Then reads all such keys, including
-   * those from earlier calls, and updates the index with them.
+   * Looks for keys of etcd locks among the keys of `leases`. Then reads each lock key that this or
+   * an earlier call has found, and updates the `LockIndex` with the results.
    */
   async refresh(leases: ReadonlyArray<LeaseKeys>): Promise<void> {
     this.#keys = new Map(leases.flatMap(({ keys, lease }) => keys === undefined ? [] : [[lease, keys]]))

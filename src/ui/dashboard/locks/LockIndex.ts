@@ -1,4 +1,8 @@
-/** Builds the list of locks from the store's keys. Each holder or waiter of a lock has a key. */
+/**
+ * Builds the list of locks from the store's keys. Here "lock" also covers elections, semaphores and
+ * barriers. Each program that holds a lock or waits for it is a *contender*, and has a key of its
+ * own.
+ */
 import { type Contender, rankContenders } from "../../../features/coordination/Contender.ts"
 import { isHolder, takenBy } from "../../../features/coordination/SemaphoreKeys.ts"
 import type { Owner } from "./LockKeys.ts"
@@ -17,8 +21,8 @@ interface Group {
   owner: Owner
   readonly contenders: Map<string, Contender>
   /**
-   * For a barrier: the highest fencing token that has been let through. All programs with a token
-   * up to this one have passed.
+   * For a barrier, the value of its key `gate`. A contender has passed the barrier if its `token`,
+   * the revision at which it arrived, is at most this number.
    */
   opened: number
 }
@@ -73,8 +77,8 @@ export class LockIndex {
   }
 
   /**
-   * Returns all locks, sorted by name. New holders since the last call are recorded as holding
-   * since `nowMs`. Pass `undefined` if they may have taken their locks earlier.
+   * Returns all locks, sorted by name. Holders that have appeared since the last call get `nowMs`
+   * as the time at which they took the lock. Pass `undefined` if that time is unknown.
    */
   list(nowMs: number | undefined): ReadonlyArray<Lock> {
     if (this.#changed.size === 0) return this.#sorted

@@ -1,4 +1,7 @@
-/** Reads the keys with which programs hold locks and wait for them. */
+/**
+ * Parses the keys with which programs hold locks and wait for them. Here "lock" also covers
+ * elections, semaphores and barriers.
+ */
 import type { Contender } from "../../../features/coordination/Contender.ts"
 import { unescape } from "../../../layers/kv/ReservedPrefixes.ts"
 
@@ -21,7 +24,9 @@ const kinds: Readonly<Record<string, Kind>> = {
   barriers: "barrier"
 }
 
-/** Returns the lock of a key below `_titan/`, or `undefined` for other keys. */
+/**
+ * Returns the lock that a key below `_titan/` belongs to, or `undefined` if it is no lock's key.
+ */
 export const ownerOf = (key: string): Owner | undefined => {
   const [, area = "", name, size] = key.split("/")
   const kind = Object.hasOwn(kinds, area) ? kinds[area] : undefined
@@ -35,8 +40,8 @@ export const ownerOf = (key: string): Owner | undefined => {
 }
 
 /**
- * Returns the lock or election of a client of etcd. Its keys are `NAME/LEASE`, with the lease in
- * hexadecimal digits.
+ * Returns the lock or election that a key of an etcd client belongs to, or `undefined` for other
+ * keys. etcd clients name such keys `NAME/LEASE`, with the lease id in hexadecimal.
  */
 export const etcdOwnerOf = (key: string, lease: number): Owner | undefined => {
   const suffix = `/${lease.toString(16)}`

@@ -1,9 +1,9 @@
 /**
  * Keeps the locks and leases of the page up to date.
  *
- * A browser opens only six connections to a server for all its tabs. So there is one watch, for
- * locks and elections. Barriers and semaphores are polled. So are leases, because no watch reports
- * their remaining time.
+ * A browser opens only six connections to a server for all its tabs, and each watch occupies one.
+ * So this module uses a single watch, for locks and elections, and polls barriers and semaphores.
+ * It also polls leases, because no watch reports their remaining time.
  */
 import { json, RequestFailed, subscribe } from "../state/Requests.ts"
 import { serverNow } from "../state/ServerClock.ts"
@@ -25,7 +25,8 @@ export interface Snapshot {
   readonly locks: ReadonlyArray<Lock>
   readonly leases: ReadonlyArray<Lease>
   /**
-   * Maps each lease that no lock of Titan uses to its keys, as far as they are known.
+   * The keys of the other leases, by lease id: those that no holder or waiter of a Titan lock uses.
+   * A lease is missing if the server didn't list its keys.
    */
   readonly otherKeys: ReadonlyMap<string, ReadonlyArray<KeyFields>>
 }
@@ -101,8 +102,8 @@ export class LockReader {
   readonly #publish: (snapshot: Snapshot) => void
   #leases: ReadonlyArray<Lease> = []
   /**
-   * True once Titan's own locks have been read. The search for etcd locks waits for that, so that
-   * it can skip their leases.
+   * True once Titan's own locks have been read. Until then, `#poll` doesn't search the leases for
+   * etcd locks, because it can't yet skip the leases that Titan's locks use.
    */
   #hasRead = false
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -180,8 +181,8 @@ export class LockReader {
   }
 
   /**
-   * Replaces the keys below a prefix. New holders are recorded as holding since `nowMs`. Pass
-   * `undefined` if they may have taken their locks earlier.
+   * Replaces the index's keys below `prefix` with `items`. New holders get `nowMs` as the time at
+   * which they took the lock. Pass `undefined` if that time is unknown.
    */
   #replace(prefix: string, items: ReadonlyArray<Item>, nowMs: number | undefined): void {
     this.#index.list(serverNow())
@@ -213,7 +214,10 @@ export class LockReader {
     this.#show()
   }
 
-  /** Reads the keys below a prefix again if there are new ones or if their number has changed. */
+  /**
+   * Reads the keys below `prefix` again if one was written since the last read, or if their number
+   * has changed.
+   */
   async #pollPrefix(prefix: string): Promise<void> {
     const seen = this.#seen.get(prefix)
     const since = seen === undefined ? {} : { "min-revision": String(seen.revision + 1) }

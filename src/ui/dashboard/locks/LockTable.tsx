@@ -1,4 +1,4 @@
-/** The locks with their holders and queues. A click on a name shows all programs. */
+/** The table of locks. A click on a lock's name lists all programs that hold it or wait for it. */
 import type { VNode } from "preact"
 import { useId, useState } from "preact/hooks"
 import type { Contender } from "../../../features/coordination/Contender.ts"
@@ -15,7 +15,7 @@ interface Props {
   readonly leases: ReadonlyMap<string, Lease>
   /** Opens the dialog that ends a lease, or `undefined` if this page may not change anything. */
   readonly end: ((lease: string) => void) | undefined
-  /** Returns true if the token may delete the keys of a lease. */
+  /** Returns true if the user's access token may end a lease, which deletes the lease's keys. */
   readonly mayEnd: (lease: string) => boolean
 }
 

@@ -1,4 +1,4 @@
-/** Says how to take the first lock. */
+/** The notice for an empty list of locks. It suggests a command that takes a lock. */
 import type { VNode } from "preact"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { useCluster } from "../state/Cluster.ts"

@@ -38,8 +38,8 @@ const useNow = (): number => {
 const freshMs = 3000
 
 /**
- * Returns the remaining time of a lease. Returns `undefined` if it seems to be ending but the last
- * answer is old, because the lease may have been renewed since.
+ * Returns the remaining time of a lease, or `undefined` if it is unknown. The time also counts as
+ * unknown if less than a second is left according to an answer that is older than `freshMs`.
  */
 export const findRemainingMs = ({ askedMs, endsAtMs }: Lease, nowMs: number): number | undefined =>
   endsAtMs === undefined || (endsAtMs - nowMs < 1000 && nowMs - askedMs > freshMs)

@@ -1,4 +1,4 @@
-/** Offers the rest of a long table, and says how much of it is shown. */
+/** The "Show more" button below a long table, with the number of rows that are shown. */
 import type { VNode } from "preact"
 
 interface Props {

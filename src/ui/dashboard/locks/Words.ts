@@ -15,8 +15,9 @@ export const kindWords: Readonly<Record<Kind, readonly [one: string, many: strin
 }
 
 /**
- * Returns a program's label, or names its lease if it has none. Clients before 0.4.0 have no
- * default label, and clients of etcd have a label only in elections.
+ * Returns the name to show for a holder or waiter: the `label` that the program gave in its lock
+ * options, or else its lease id. The label can be empty because Titan clients before 0.4.0 have no
+ * default label, and etcd clients set one only in elections.
  */
 export const programName = ({ label, lease }: Contender): string =>
   label === "" ? `unnamed program (lease ${lease})` : label
@@ -59,7 +60,10 @@ export const holdersText = ({ holders, kind, size, taken, waiters }: Lock): stri
   return `${programName(first)}${rest}${kind === "semaphore" ? ` (${taken} of ${size} permits)` : ""}`
 }
 
-/** Returns the locks whose name or programs contain `text`, in any case. */
+/**
+ * Returns the locks whose name, or the label of a holder or waiter, contains `text`, ignoring case.
+ * A lock also matches if `text` is the lease id of a holder or waiter.
+ */
 export const search = (locks: ReadonlyArray<Lock>, text: string): ReadonlyArray<Lock> => {
   const wanted = text.trim().toLowerCase()
   if (wanted === "") return locks

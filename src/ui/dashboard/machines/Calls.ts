@@ -1,4 +1,7 @@
-/** The requests of the page "Machines". */
+/**
+ * The requests of the page "Machines", which shows the user's state machines. A *procedure* is a
+ * command or a query of such a machine.
+ */
 import { shellWord } from "../../../services/text/Wording.ts"
 import { withEndpoint } from "../parts/Endpoint.ts"
 import { check, json, request, toFailure } from "../state/Requests.ts"
@@ -27,8 +30,8 @@ const pathOf = (...names: ReadonlyArray<string>): string => ["v1/machines", ...n
  */
 export const describeMachine = async (machine: string | undefined): Promise<Description | undefined> => {
   try {
-    // A server's status gives no name for a machine that runs without the store, so take the name
-    // from the list of machines.
+    // A machine that runs alone, without the key-value store, has no name in the servers' statuses,
+    // so `machine` is `undefined`. Ask the server for its name.
     const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
     return name === undefined ? undefined : await json<Description>(pathOf(name))
   } catch (error) {
@@ -39,17 +42,22 @@ export const describeMachine = async (machine: string | undefined): Promise<Desc
 }
 
 export interface Answer {
-  /** A `failure` is one that the procedure declares. A `problem` is an error of Titan. */
+  /**
+   * A `failure` is an error that the procedure's schema declares. A `problem` is any other error,
+   * such as an invalid payload or an unreachable server.
+   */
   readonly kind: "result" | "failure" | "problem"
   readonly text: string
 }
 
-/** Sends the payload as it was typed, so that the server says what is wrong with it. */
+/**
+ * Runs a query. The payload is sent unchecked, because the server reports what is wrong with it.
+ */
 export const runQuery = async (machine: string, query: string, payload: string): Promise<Answer> => {
   try {
     const headers = { "content-type": "application/json" }
-    // The server accepts `consistency` only for a query, so the form can never run a command, even
-    // if a switch of versions has turned this query into one.
+    // The server accepts `consistency` only for a query. So this request can't run a command, even
+    // if a newer version of the machine has a command with this query's name.
     const path = `${pathOf(machine, query)}?consistency=linearizable`
     const response = await request(path, { method: "POST", headers, body: payload })
     const isFailure = response.headers.has("titan-failure")

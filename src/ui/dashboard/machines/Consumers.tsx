@@ -1,4 +1,4 @@
-/** The consumers of a machine's events. */
+/** The table of a state machine's consumers, which are the handlers that process its events. */
 import type { VNode } from "preact"
 import { problems } from "../../../server/health/Problems.ts"
 import type { ConsumerStatus } from "../../../services/status/OwnMachine.ts"

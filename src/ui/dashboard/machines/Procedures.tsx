@@ -1,6 +1,6 @@
 /**
- * Lists the procedures of a state machine. A query can be run on the page. For a command, the page
- * only shows the shell command that calls it.
+ * Lists the procedures of a state machine: its queries and commands. The user can run a query on
+ * the page. For a command, the page only shows how to call it from a shell.
  */
 import type { VNode } from "preact"
 import { useEffect, useMemo, useState } from "preact/hooks"
@@ -20,8 +20,8 @@ interface Loaded {
 }
 
 /**
- * Loads a machine's procedures, and again after a change of its version or of the leader, which may
- * run another program.
+ * Loads a machine's procedures from the leader. Loads them again when the machine's version
+ * changes, and when the leader changes, because the new leader may run different code.
  */
 const useDescription = ({ machine, version }: OwnMachine) => {
   const leader = useCluster().view?.leader

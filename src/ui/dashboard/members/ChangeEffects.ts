@@ -11,7 +11,7 @@ export interface Situation {
   readonly viewedFrom: string
   /** The members that don't answer now. */
   readonly silent: ReadonlySet<string>
-  /** The members that answer, but don't store entries. */
+  /** The members that answer, but that the leader reports as too slow to store log entries. */
   readonly notStoring: ReadonlySet<string>
   /** Pairs of voters that both answer the dashboard, but refuse each other's connections. */
   readonly refusing?: ReadonlyArray<Pair>
@@ -78,7 +78,8 @@ export const judge = ({ after, before }: Preview, { notStoring, refusing = [], s
 }
 
 /**
- * Returns sentences about further effects of a change, such as that the leader hands over first.
+ * Returns sentences about the effects of a change on the servers involved. For example, a leader
+ * that is removed first transfers its leadership.
  */
 export const notesOn = (
   change: MemberChange,

@@ -37,7 +37,10 @@ const requestOf = (change: MemberChange): Request => {
   }
 }
 
-/** Asks the leader what a change would do. A transfer of the leadership changes no voters. */
+/**
+ * Asks the leader for the voters before and after a change, without making the change. Returns
+ * `undefined` for a transfer of the leadership, which changes no voters.
+ */
 export const preview = async (change: MemberChange): Promise<Preview | undefined> => {
   if (change.kind === "lead") return undefined
   const [path, method, body] = requestOf(change)
@@ -58,7 +61,10 @@ export const possibleChanges = (
   return role === "learner" ? ["promote", "remove"] : ["remove"]
 }
 
-/** Returns the members according to the leader or, without one, to the latest configuration. */
+/**
+ * Returns the members as the leader reports them. Without a status from the leader, uses the server
+ * that has the latest configuration.
+ */
 export const currentMembers = (statuses: ReadonlyArray<ServerStatus>, leader: string | null): ReadonlyArray<Member> =>
   decidingStatus(statuses, statuses.find(({ id }) => id === leader))?.members ?? []
 

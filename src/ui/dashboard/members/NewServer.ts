@@ -31,7 +31,10 @@ export const problemOf = ({ id, url }: NewServer, members: ReadonlyArray<Member>
   return other === undefined ? undefined : `${other.id} has this address already.`
 }
 
-/** Suggests the next id, and the next port if all servers run on one machine. */
+/**
+ * Suggests an id for a new server, such as n4 after n1 to n3. If all members run on one host, it
+ * also suggests an address there, with the next higher port.
+ */
 export const suggest = (members: ReadonlyArray<Member>): NewServer => {
   const ids = members.map(({ id }) => /^(.*?)([0-9]+)$/.exec(id))
   const [first] = ids

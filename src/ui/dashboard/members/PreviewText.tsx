@@ -20,9 +20,11 @@ const typingMs = 250
 const againMs = 2000
 
 /**
- * Asks the leader for the effect of `change`. Asks again when `change` is edited, when the members
- * change (another operator may be at work), and regularly while the leader refuses. `isMade` is
- * true while `change` itself is being carried out, so changes of the members are ignored then.
+ * Asks the leader for the effect of `change`. Asks again when the user edits `change`, when another
+ * operator changes the members, and regularly while the leader refuses.
+ *
+ * The caller sets `isMade` while it carries out `change`. The hook then ignores changes of
+ * `members`, because `change` itself causes them.
  */
 export const usePreview = (
   change: MemberChange | undefined,

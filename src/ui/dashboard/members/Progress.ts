@@ -44,8 +44,8 @@ export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent 
   if (silent.has(id)) return state(`does not answer${fateOf(leader, id)}`)
   const behind = ClusterHealth.behind(leader, id) ?? 0
   const isSent = leader.sending.some(({ to }) => to === id)
-  // Let the leader say whether a spare is ready. The lag can't tell, because under load even a
-  // ready spare is a few entries behind.
+  // A spare is a member that waits to replace a voter, and has the role "joining" until then. Use
+  // the leader's report of whether it has caught up, because under load `behind` is rarely 0.
   const isReady = leader.keptVoters?.ready?.includes(id) === true
   if (isSent || (role === "joining" && behind > 0 && !isReady)) {
     const share = shareOf(leader, id)

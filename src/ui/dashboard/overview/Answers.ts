@@ -1,6 +1,6 @@
 /**
- * Converts the server's view of the cluster into the input of the health checks that `titan status`
- * uses.
+ * Converts a `ClusterView`, the report on the cluster that the dashboard receives, into the input
+ * of the health checks. The dashboard shares these checks with `titan status`.
  */
 import type { ClusterAnswers, Found } from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"

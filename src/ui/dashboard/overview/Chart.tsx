@@ -1,4 +1,6 @@
-/** A key figure, with a chart of its last minutes. */
+/**
+ * Shows the current value of a metric, such as writes per second, with a chart of its last minutes.
+ */
 import type { VNode } from "preact"
 import { figure } from "./Numbers.ts"
 

@@ -1,5 +1,6 @@
 /**
- * Explains changes of the leader to readers who don't know Raft, and shortens the list of events.
+ * Turns the cluster's events into the lines below the timeline. It merges repeated reports, and
+ * explains changes of the leader to readers who don't know Raft.
  */
 import type { ClusterEvent, ClusterView } from "../../../server/ui/Protocol.ts"
 import { duration } from "../../../services/text/Wording.ts"
@@ -65,15 +66,16 @@ interface Reports {
 }
 
 /**
- * Returns true for a new server's own report that it joined. The new server reports its joining
- * only once it has the log, which can be much later than the other servers report it.
+ * Returns true for a new server's own report that it has joined. `combine` merges this report with
+ * those of the other servers however late it is, because the new server reports only once it has
+ * received the log.
  */
 const isOwnJoin = ({ kind, server, text }: ClusterEvent): boolean =>
   kind === "Members" && text.startsWith(`${server} joined`)
 
 /**
- * Returns the key by which reports are combined. Membership changes use their text, because one
- * server can report several different ones.
+ * Returns a key that is equal for all reports of the same event. For a membership change, the key
+ * is the event's text, because one server can report several different changes.
  */
 const keyOf = (event: ClusterEvent): string =>
   event.kind === "Members"

@@ -11,7 +11,7 @@ export interface Explanation {
   readonly meaning: string
   /** Things to do. The page lists them after the advice that comes with the problem. */
   readonly steps: ReadonlyArray<string>
-  /** The path of the docs page with more details. It is the same in the repository and package. */
+  /** The path of the docs page with more details, in the repository and in the npm package. */
   readonly page: string
 }
 

@@ -38,8 +38,8 @@ const endOf = (leader: string, events: ReadonlyArray<ClusterEvent>, fromMs: numb
   events.find((event) => event.timeMs > fromMs && event.timeMs <= untilMs && isEndOf(leader, event))?.timeMs ?? untilMs
 
 /**
- * Returns the period of the leader that was elected before the oldest event, if an event reports
- * that this leader was lost.
+ * Returns the period of a leader whose election is older than all known events. Only a `LeaderLost`
+ * event before `untilMs` reveals such a leader. Without one, the result is empty.
  */
 const findEarlier = (events: ReadonlyArray<ClusterEvent>, untilMs: number): ReadonlyArray<Reign> => {
   const lost = events.find(({ about, kind, timeMs }) =>

@@ -27,7 +27,10 @@ const marks: Partial<Record<ClusterEvent["kind"], string>> = {
   Started: "started"
 }
 
-/** The history that all lanes share. */
+/**
+ * The data for all rows of the timeline. `reigns` are the periods in which a server led, `outages`
+ * those in which a server didn't answer, and `gaps` those without a leader.
+ */
 export interface History {
   readonly events: ReadonlyArray<ClusterEvent>
   readonly reigns: ReadonlyArray<Reign>

@@ -1,4 +1,7 @@
-/** The common axis of the servers' logs. */
+/**
+ * The overview draws each server's log as a horizontal bar. This module computes the axis of log
+ * indices that all bars share.
+ */
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 
 export interface Scale {

@@ -10,10 +10,10 @@ export const count = (value: number): string => grouped.format(Math.round(value)
 export const figure = (value: number): string => value < 10 ? short.format(value) : count(value)
 
 /**
- * Returns the last digits of a term or an index, because those of a real cluster begin with the
- * same long number. Example: "…083" for 122780083.
+ * Shortens a large term or index to its last digits, such as "…083" for 122780083. A cluster
+ * derives its first term and index from the clock, so the leading digits rarely change.
  */
 export const tail = (value: number): string => value < 100_000 ? String(value) : `…${String(value).slice(-3)}`
 
-/** The color of a term; `base.css` has the same number of colors. */
+/** Returns the CSS color for a term. Terms cycle through the six colors that `base.css` defines. */
 export const termColor = (term: number): string => `var(--term-${term % 6})`

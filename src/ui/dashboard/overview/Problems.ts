@@ -23,10 +23,10 @@ export const mayFail = (view: ClusterView): number => ClusterHealth.failuresTole
 export const countVoters = (view: ClusterView): number =>
   ClusterHealth.findConfiguration(toAnswers(view)).configuration.voters.length
 
-/** Returns true until the first request to a server has succeeded or failed. */
+/** Returns true if this page's server has no result yet from polling the given server. */
 const isPending = ({ problem, status }: ServerView): boolean => problem === null && status === null
 
-/** Returns true until this page's server has a first result from polling each other server. */
+/** Returns true while some server has neither answered a poll nor failed to answer one. */
 export const isIncomplete = ({ servers }: ClusterView): boolean => servers.some(isPending)
 
 /** Returns the members that don't answer this page's server or the leader. */
@@ -46,8 +46,8 @@ export const findProblems = (view: ClusterView): ReadonlyArray<Problem> =>
   }))
 
 /**
- * Returns the help topic to show for `topic`. If the cluster has lost its quorum by now, that help
- * replaces the help for a server that is down or for a missing leader.
+ * Returns the help topic to show for `topic`. While the cluster has no quorum, "lost-quorum"
+ * replaces both "server-down" and "no-leader".
  */
 export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
   (topic === "server-down" || topic === "no-leader") &&

@@ -1,4 +1,7 @@
-/** Keeps the key figures of the last minutes, from the moment when the page was opened. */
+/**
+ * Records the write rate, the commit latency and the store's size for the last five minutes. The
+ * samples exist only in the browser, so they begin when the page is opened.
+ */
 import { useEffect } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { Limit } from "../../../services/status/Limit.ts"
@@ -16,8 +19,8 @@ const historyMs = 5 * 60_000
 const intervalMs = 1000
 
 /**
- * Returns the limit of the store as the leader reports it. Earlier values of keys count as free
- * space if the store would drop them to make room for new writes.
+ * Returns the store's size limit and usage, as the leader reports them. Unless the store is full,
+ * the usage leaves out old versions of keys that the store would drop to make room for writes.
  */
 export const findStoreLimit = ({ leader, servers }: ClusterView): Limit | undefined =>
   servers.find(({ id }) => id === leader)?.status?.limits?.find(({ name }) => name === "store-bytes")
@@ -27,15 +30,18 @@ export const addSample = (samples: ReadonlyArray<Sample>, view: ClusterView): Re
   const last = samples.at(-1)
   if (last !== undefined && view.timeMs >= last.timeMs && view.timeMs - last.timeMs < intervalMs) return samples
   const { commitMs, timeMs, writesPerSecond } = view
-  // Also drop samples from the future. They appear if the time now comes from another server, or
-  // the clock was set back.
+  // Drop old samples, and also those later than `timeMs`. Such samples exist if the server's clock
+  // was set back, or if another server, with an earlier clock, has sent this view.
   const kept = samples.filter((sample) => sample.timeMs <= timeMs && sample.timeMs >= timeMs - historyMs)
   return [...kept, { timeMs, writesPerSecond, commitMs, storeBytes: findStoreLimit(view)?.used ?? null }]
 }
 
 let recorded: ReadonlyArray<Sample> = []
 
-/** Records a sample for each new view. The header calls it, so it runs on every page. */
+/**
+ * Records samples from the server's reports on the cluster. The header uses this hook, so samples
+ * are recorded on every page of the dashboard.
+ */
 export const useRecorder = (): void => {
   const { view } = useCluster()
   useEffect(() => {

@@ -81,8 +81,8 @@ const describeLag = (view: ClusterView, server: ServerView): string => {
     return receivedShare(status)
   }
   const answers = toAnswers(view)
-  // As a fallback for the lag, compare the logs directly. A new leader doesn't know the progress of
-  // a server that was already down when it was elected.
+  // If the leader doesn't know the server's lag, compare the last indices of the two logs. That
+  // happens if the server was already down when the leader was elected.
   const missing = status === null || answers.leader === undefined
     ? undefined
     : Math.max(0, answers.leader.lastLogIndex - status.lastLogIndex)

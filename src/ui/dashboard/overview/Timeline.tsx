@@ -10,8 +10,8 @@ const minuteMs = 60_000
 const lengths = [1, 5, 15]
 
 /**
- * Returns the shortest time range, in minutes, that shows the latest change of the leader with some
- * time before it.
+ * Returns the timeline's default length in minutes: the shortest of `lengths` that shows the latest
+ * election or outage with some time before it, or else the longest.
  */
 const fittingLength = (events: ReadonlyArray<ClusterEvent>, nowMs: number): number => {
   const changedMs = events.findLast(({ kind }) => kind === "Leader" || kind === "Unreachable")?.timeMs ?? -Infinity

@@ -31,7 +31,7 @@ const useViewAge = (): number => {
   return ageMs
 }
 
-/** Returns the problem of the page while it has no connection to its server. */
+/** Returns a problem to show if the page has lost contact with its server, or else `undefined`. */
 export const useLostServer = (): Problem | undefined => {
   const { problem, view } = useCluster()
   const ageMs = useViewAge()

@@ -105,7 +105,10 @@ addEventListener("beforeunload", (event) => {
   if (Array.from(drafts.values()).some(({ isChanged }) => isChanged)) event.preventDefault()
 })
 
-/** The width up to which `keys.css` shows either the tree or a key. */
+/**
+ * Matches screens so narrow that `keys.css` shows the selected key instead of the tree, not beside
+ * it.
+ */
 const narrow = "(max-width: 760px)"
 
 export const Keys = (): VNode => {

@@ -1,4 +1,4 @@
-/** Shows who holds locks, for how long, and who waits; and all leases. */
+/** The page "Locks": the holders and waiters of each lock, and a table of all leases. */
 import type { VNode } from "preact"
 import { useMemo, useState } from "preact/hooks"
 import { EndLease } from "../locks/EndLease.tsx"

@@ -1,4 +1,7 @@
-/** The page "Machines": the user's state machines, and the consumers and procedures of one. */
+/**
+ * The page "Machines". It lists the user's state machines, and shows the event consumers, queries
+ * and commands of the selected one.
+ */
 import type { VNode } from "preact"
 import { counted } from "../../../services/text/Wording.ts"
 import { Consumers } from "../machines/Consumers.tsx"

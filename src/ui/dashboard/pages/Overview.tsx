@@ -42,7 +42,7 @@ const Connecting = (): VNode => (
   </section>
 )
 
-/** A new server that no cluster has accepted yet. */
+/** Replaces the overview if this page's server is new and has not been added to a cluster yet. */
 const Waiting = ({ id, url }: { readonly id: string; readonly url: string }): VNode => (
   <section class="panel empty">
     <h2>{id} is not part of a cluster yet</h2>

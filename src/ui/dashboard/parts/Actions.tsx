@@ -33,7 +33,10 @@ const describe = ({ message, outcome }: RequestFailed): string => {
   return outcome === undefined ? sentence : `${sentence} ${outcomes[outcome]}`
 }
 
-/** `onDone` is called after each change, also if it has failed. */
+/**
+ * Returns `Actions`, which run a change of the cluster and hold its result. `onDone` is called
+ * after each change, even a failed one.
+ */
 export const useActions = (onDone: () => void): Actions => {
   const [isBusy, setBusy] = useState(false)
   const [result, show] = useState<Result>()
@@ -128,7 +131,7 @@ const Confirm = ({ action, children, onClose, onConfirm, title }: ConfirmProps):
 }
 
 interface ConfirmedProps extends Omit<ButtonProps, "onClick">, Pick<ConfirmProps, "title" | "action"> {
-  /** The text of the button. `children` are the text of the question. */
+  /** The button's caption. The text of the confirmation dialog comes from `children`. */
   readonly text: string
   readonly change: Parameters<Actions["run"]>[0]
 }

@@ -4,8 +4,8 @@ import { useRef } from "preact/hooks"
 import { useCluster } from "../state/Cluster.ts"
 
 /**
- * Says why the page can't connect, as long as it has never had data. After that, the header reports
- * a lost connection instead.
+ * Says why the page can't connect to its server. It appears only until the first report on the
+ * cluster arrives. After that, the header reports a lost connection.
  */
 export const ConnectionNotice = (): VNode | null => {
   const { problem, view } = useCluster()
@@ -14,8 +14,9 @@ export const ConnectionNotice = (): VNode | null => {
 }
 
 /**
- * Asks the user to load the page again after an upgrade of its server, whose answers may differ.
- * The page doesn't reload automatically, because the user may be typing.
+ * Asks the user to reload the page after its server was upgraded, because the old page may not
+ * understand the new server's answers. The page doesn't reload automatically, because the user may
+ * be typing.
  */
 export const UpgradeNotice = (): VNode | null => {
   const { view } = useCluster()

@@ -62,7 +62,7 @@ const Figures = ({ view }: { readonly view: ClusterView }): VNode => {
   )
 }
 
-/** Returns true if the server of this page has been removed, and so no longer hears the cluster. */
+/** Returns true if this page's server has been removed from the cluster. */
 const isRemoved = (view: ClusterView): boolean =>
   countVoters(view) > 0 && view.servers.some(({ id, member }) => id === view.viewedFrom && member === null)
 

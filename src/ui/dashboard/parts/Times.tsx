@@ -1,4 +1,4 @@
-/** Shows times relative to now. The full time is in the title. */
+/** Shows times relative to now. A tooltip has the full date and time. */
 import type { VNode } from "preact"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 

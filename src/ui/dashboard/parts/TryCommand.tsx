@@ -1,4 +1,7 @@
-/** Commands that an empty page suggests, with this cluster's `--endpoint` if they need it. */
+/**
+ * Shows example `titan` commands on a page that has no data yet. Adds `--endpoint` if the cluster
+ * is not at a default address.
+ */
 import type { VNode } from "preact"
 import { useCluster } from "../state/Cluster.ts"
 import { Command } from "./Command.tsx"

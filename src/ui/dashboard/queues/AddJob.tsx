@@ -10,9 +10,7 @@ import { type Form, toRequest } from "./JobForm.ts"
 export const AddJob = ({ actions, initial, onClose, queue }: {
   readonly queue: string
   readonly initial: Form
-  /**
-   * The actions of the surrounding page, which reports the success after this dialog has closed.
-   */
+  /** Shows the success message on the queue's page, because this dialog has closed by then. */
   readonly actions: Actions
   readonly onClose: () => void
 }): VNode => {

@@ -1,4 +1,7 @@
-/** Buttons that change all jobs of a queue in one state. Each request changes one batch of jobs. */
+/**
+ * Buttons that act on all delayed or all failed jobs of a queue. The server changes one batch of
+ * jobs per request, so a button may send several requests.
+ */
 import type { VNode } from "preact"
 import type { JobState } from "../../../features/queue/JobQueue.ts"
 import { refusalsInWords } from "../../../features/queue/model/JobStepWords.ts"
@@ -10,8 +13,9 @@ import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.ts
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /**
- * Adds to the error of one batch how many jobs the earlier batches have changed, so that the page
- * doesn't claim that nothing was changed.
+ * Returns the error to show if a batch fails after earlier batches have succeeded. Its message
+ * begins with `changed`, such as "200 jobs retried", so that the page doesn't claim that nothing
+ * was changed.
  */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {
   const { message, outcome, status, tag } = toFailure(error)

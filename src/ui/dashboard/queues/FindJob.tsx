@@ -10,7 +10,10 @@ interface Search {
   readonly problem?: string
 }
 
-/** `children` are shown beside the search. `linked` is the job that the URL names. */
+/**
+ * The search field and its result. `children` are shown beside the field. `linked` is a job id from
+ * the page's URL, which is looked up at once.
+ */
 export const FindJob = (
   { children, linked, ...page }: PageProps & {
     readonly linked: string | undefined

@@ -1,4 +1,7 @@
-/** A job's steps, parent, children, errors and log. They are polled only while it is expanded. */
+/**
+ * Shows a job's steps, parent, children, errors and log. The page polls them only while the job's
+ * row is expanded.
+ */
 import type { VNode } from "preact"
 import { useRef, useState } from "preact/hooks"
 import { errorLines } from "../../../features/queue/model/AttemptErrors.ts"

@@ -8,7 +8,10 @@ import type { NewJob, QueuedJobView } from "../../../server/ui/jobs/Messages.ts"
  * server's errors use those names.
  */
 export type Form = { readonly [Name in Row["name"] | "payload"]?: string | undefined } & {
-  /** The backoff factor of a copied job. The form has no field for it. */
+  /**
+   * If the form was filled from an existing job, that job's backoff factor. The form has no field
+   * for it, but passes it on to the new job.
+   */
   readonly factor?: number | undefined
 }
 

@@ -23,7 +23,7 @@ const Step = ({ nowMs, step }: { readonly step: StepView; readonly nowMs: number
 interface Props {
   readonly activity: JobActivity
   readonly nowMs: number
-  /** Asks for the page that begins at a position, or for the latest steps. */
+  /** Loads the page that begins at step `from`, or the latest steps if `from` is `undefined`. */
   readonly onPage: (from: number | undefined) => void
 }
 

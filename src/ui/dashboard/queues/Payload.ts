@@ -1,7 +1,10 @@
-/** Formats payloads and results. */
+/** Formats the payloads and results of jobs for display. */
 import { indentJson } from "../keys/Formats.ts"
 
-/** Returns JSON with line breaks. Text stays as it is, without quotes and escapes. */
+/**
+ * Returns `text` as indented JSON. A JSON string is returned without its quotes and escapes, and
+ * invalid JSON is returned unchanged.
+ */
 export const formatJson = (text: string): string => {
   try {
     const value: unknown = JSON.parse(text)

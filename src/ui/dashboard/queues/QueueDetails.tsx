@@ -1,4 +1,4 @@
-/** One queue: its jobs by state, and the buttons for all of them. */
+/** The page of one queue: its jobs by state, and buttons that act on the whole queue. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { JobState } from "../../../features/queue/JobQueue.ts"

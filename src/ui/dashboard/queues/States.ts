@@ -26,8 +26,9 @@ export const keepHint =
   "A job that is done disappears, unless it was added with an id or with the option keep, such as “1 hour”."
 
 /**
- * Returns true if the queue has kept only the id of a completed job, which keeps the job from being
- * added again. Effect's `PersistedQueue` stores no more than that for a completed job.
+ * Returns true for a completed job of which the queue has kept only the id, so that the job can't
+ * be added again. Jobs of Effect's `PersistedQueue` end this way. (`isCut` means that a payload or
+ * result exists, but is too long for the list.)
  */
 export const hasOnlyId = ({ isCut, payload, state }: Pick<QueuedJobView, "isCut" | "payload" | "state">): boolean =>
   state === "completed" && payload === null && !isCut
@@ -39,7 +40,7 @@ export const linkToJob = (queue: string, id: string): string => linkTo("queues",
 export interface QueueRoute {
   readonly name: string
   readonly state: JobState
-  /** The job to find. */
+  /** The id of a job to look up and show when the page opens. */
   readonly id?: string
 }
 

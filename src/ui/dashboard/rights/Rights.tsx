@@ -1,12 +1,15 @@
-/** Shows the rights of a limited token, and applies them to parts of a page. */
+/**
+ * Components for a *limited* token, an access token whose rights cover only some of the data. They
+ * list these rights, and hide or disable the parts of a page that the token may not use.
+ */
 import type { ComponentChildren, VNode } from "preact"
 import { ChangesProvider, useChanges, whyDisabled } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { permits, type Target } from "../state/TokenRights.ts"
 
 /**
- * If the token has more rights than this, their list is collapsed. It is in the header, which
- * always stays on the screen, and must not take up much room.
+ * The list of rights is collapsed if it is longer than this. The list is in the header, which
+ * always stays on the screen and so must be small.
  */
 const shownMax = 6
 
@@ -51,7 +54,7 @@ export const NoRight = ({ children }: { readonly children: ComponentChildren }):
   </section>
 )
 
-/** Says why the buttons beside it are disabled, if they are. */
+/** Shows why nearby buttons are disabled. Renders nothing while changes are allowed. */
 export const WhyDisabled = ({ hint }: { readonly hint: string }): VNode | null => {
   const changes = useChanges()
   return changes.isEnabled ? null : <span class="muted">{whyDisabled(changes, hint)}</span>
@@ -62,7 +65,7 @@ interface Props {
   readonly children: ComponentChildren
 }
 
-/** Disables the buttons within it unless the token may change `target`. */
+/** Disables the buttons in `children` unless the token may change `target`. */
 export const Changing = ({ children, target }: Props): VNode => {
   const changes = useChanges()
   const isPermitted = permits(useCluster().limits, "write", target)

@@ -1,10 +1,13 @@
-/** Shares the setting "Allow changes", which the user makes for each tab. */
+/**
+ * Provides the state of the header's checkbox "Allow changes" to all components. The dashboard is
+ * read-only until the user ticks it, separately in each browser tab.
+ */
 import { createContext } from "preact"
 import { useContext } from "preact/hooks"
 
 export interface Changes {
   readonly isEnabled: boolean
-  /** True where the token may not make changes, whatever the user allows. */
+  /** True if the user's access token may not make these changes, so the checkbox doesn't help. */
   readonly isRefused?: boolean
   readonly enable: (isEnabled: boolean) => void
 }

@@ -1,4 +1,7 @@
-/** The state of the cluster, which the server of this page sends all the time. */
+/**
+ * Receives the state of the cluster from the server that serves this page, as a stream of
+ * server-sent events, and provides it to all components.
+ */
 import { createContext } from "preact"
 import { useContext, useEffect, useState } from "preact/hooks"
 import { type Cluster, nothing, receive } from "./ClusterMessages.ts"
@@ -40,8 +43,8 @@ export const useConnection = (attempt: number): Cluster => {
   useEffect(() => {
     if (cluster.view !== undefined) setServerTime(cluster.view.timeMs)
   }, [cluster.view])
-  // Set this while rendering. An effect would run after the effects of the child components, which
-  // already need the limits for their requests.
+  // Set the token's limits while rendering, not in an effect. The effects of child components run
+  // first, and they already need the limits for their requests.
   tokenLimits.set(cluster.limits)
   return cluster
 }

@@ -33,8 +33,9 @@ export const receive = (before: Cluster, { data, event }: ServerSentEvent): Clus
   const parsed = JSON.parse(data)
   switch (event) {
     case "access": {
-      // This message arrives with every reconnect, every few seconds. Keep the same `limits` object
-      // unless the rights have changed, so that the page doesn't start over.
+      // `access` has the token's rights. It arrives again whenever the page reconnects, which it
+      // does regularly. Keep the same `limits` object unless the rights have changed, so that the
+      // components that use it keep their state.
       const isSame = JSON.stringify(parsed.limits) === JSON.stringify(before.limits)
       return isSame ? { ...before, role: parsed.role } : { ...before, role: parsed.role, limits: parsed.limits }
     }

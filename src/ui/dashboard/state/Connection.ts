@@ -4,7 +4,10 @@
  * page reconnects regularly to let waiting pages in.
  */
 
-/** Why a connection has been closed. */
+/**
+ * The reason why the page closed a connection. `hidden`: the page is no longer visible. `renewed`:
+ * the page is letting other pages connect. `silent`: no data has arrived for too long.
+ */
 export type Closed = "hidden" | "renewed" | "silent"
 
 /**
@@ -36,11 +39,11 @@ export interface Connection {
    * the caller's signal has aborted.
    */
   readonly closed: () => Closed | undefined
-  /** Must be called whenever something arrives. */
+  /** Restarts the timeout for silence. Call it whenever data arrives. */
   readonly heard: () => void
   /** Closes the connection if it has been open for `turnMs`, so that other pages can connect. */
   readonly renew: () => void
-  /** Must be called at the end. Closes the connection. */
+  /** Closes the connection, and removes the timer and listeners. Always call it when done. */
   readonly release: () => void
 }
 

@@ -47,8 +47,8 @@ export const ofItem = (item: { readonly key?: string; readonly keyBase64?: strin
 const bytesMark = "base64:"
 
 /**
- * Returns the part of the URL that names the key: its text, or `base64:…` for a key that is not
- * text or would be mistaken for such a name.
+ * Returns the part of the URL that names the key, which is usually the key's text. It is `base64:`
+ * and the encoded bytes if the key is not UTF-8, or if the key itself begins with `base64:`.
  */
 export const toRoute = (key: Key): string => {
   const text = toText(key)
@@ -95,7 +95,10 @@ const owners: Readonly<Record<Area, string>> = {
   values: "stored values"
 }
 
-/** Returns the feature of Titan that a record belongs to, or `undefined` for a key of the user. */
+/**
+ * Returns the name of the Titan feature that stores `key`, such as "locks". Returns `undefined` for
+ * a key outside of `ownPrefix`, which belongs to the user.
+ */
 export const ownerOf = (key: Key): string | undefined => {
   if (!key.startsWith(ownPrefix)) return undefined
   const area = key.slice(ownPrefix.length).split("/")[0] ?? ""

@@ -3,8 +3,9 @@ import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
 
 /**
- * Returns the machines as the leader reports them, because it runs the consumers and its limits
- * apply. Without the leader's status, uses that of this page's server.
+ * Returns the machines from the leader's status, or else from the status of this page's server. The
+ * leader's status is preferred because the leader runs the machines' event consumers, and enforces
+ * the limits on their backlogs.
  */
 export const machinesOf = (view: ClusterView | undefined): ReadonlyArray<OwnMachine> => {
   const reportedBy = (server?: string | null) => view?.servers.find(({ id }) => id === server)?.status?.ownMachines

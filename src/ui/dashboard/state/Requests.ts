@@ -1,6 +1,6 @@
 /**
- * Requests to the server that has sent this page. `/ui/v1` has the same routes as `/v1`, but the
- * server passes requests on to the leader if necessary.
+ * Sends requests to the server that served this page. `/ui/v1` has the same routes as the public
+ * API at `/v1`, but the server forwards requests to the leader if necessary.
  */
 import { databaseReason } from "../../../features/sql/model/ReleasedTexts.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
@@ -12,7 +12,7 @@ export class RequestFailed extends Error {
   readonly status: number
   readonly tag: string
   readonly outcome: "not-applied" | "unknown" | undefined
-  /** The request was sent as read-only, but would write. */
+  /** True if a SQL statement was refused because it writes, but was sent as read-only. */
   readonly wouldWrite: boolean
 
   constructor(
@@ -45,8 +45,8 @@ export const toFailure = (error: unknown): RequestFailed =>
 const tokenItem = "titan-token"
 
 /**
- * Holds the token in memory, for browsers whose settings forbid `sessionStorage`. There, even
- * reading it throws.
+ * A copy of the access token in memory, for browsers whose settings forbid `sessionStorage`. In
+ * these browsers, any access to `sessionStorage` throws.
  */
 let unstored = ""
 
@@ -60,8 +60,8 @@ export const token = {
     }
   },
   set: (value: string): void => {
-    // Replace all but printable ASCII. The browser would refuse to send such a header, and the user
-    // would never see the server reject the token.
+    // Replace characters other than printable ASCII with "?". The browser may refuse to send them
+    // in a header, and a mistyped token would then look like an unreachable server.
     unstored = value.trim().replaceAll(/[^!-~]/g, "?")
     try {
       sessionStorage.setItem(tokenItem, unstored)
@@ -93,7 +93,7 @@ export interface RequestOptions {
   readonly signal?: AbortSignal
 }
 
-/** Works like `send`, but also returns an answer that is an error. */
+/** Works like `send`, but returns a response with an error status instead of throwing. */
 export const request = (path: string, options: RequestOptions = {}): Promise<Response> => {
   const method = options.method ?? "GET"
   const headers = {
@@ -161,7 +161,8 @@ const read = async (
   const { body } = await send(path, { signal, headers: { accept: "text/event-stream", ...position } })
   if (body === null) return
   const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-  // Joins the pieces of an event only at its end, because a value can have many megabytes.
+  // Collect the chunks of an event, and join them only once it is complete. An event can have many
+  // megabytes, so joining after each chunk would be slow.
   let pieces: Array<string> = []
   for (;;) {
     const { done, value } = await reader.read().catch(() => {
@@ -202,8 +203,9 @@ export const subscribe = async (
   lastEventId?: string
 ): Promise<void> => {
   let position = lastEventId
-  // True in the middle of a change that spans several events. Only the last of them has the id, so
-  // after a reconnect the server sends all of them again.
+  // True while only some events of a store revision have arrived. A watch may split one revision
+  // over several events, and only the last has an id. So after a reconnect, the server sends all of
+  // them again.
   let isPartial = false
   const onEvent = (event: ServerSentEvent) => {
     isPartial = event.id === undefined && position !== undefined
@@ -221,8 +223,8 @@ export const subscribe = async (
     } catch (error) {
       if (connection.closed() === "silent") throw unreachable("GET")
       if (connection.closed() === undefined) throw error
-      // End the subscription, because the caller must discard the partial change that it has
-      // received.
+      // Don't reconnect in the middle of a revision, because the caller would get its first events
+      // twice. Return instead, so that the caller can discard them and subscribe again.
       if (isPartial) return
       // Wait before reconnecting. Otherwise this page would take the freed connection before a
       // waiting page can.

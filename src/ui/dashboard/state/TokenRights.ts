@@ -1,7 +1,7 @@
 /**
- * The parts of the data that a limited token may read and change. The server enforces these rights;
- * the page only avoids requests that the server would refuse. A `limits` of `undefined` stands for
- * a token without limits.
+ * Checks what the user's access token may read and change. A *limited* token has rights for only
+ * some keys and databases, which `limits` lists. For any other token, `limits` is `undefined`. The
+ * server enforces these rights; the page only avoids requests that the server would refuse.
  */
 import { prefixOf } from "../../../layers/kv/ReservedPrefixes.ts"
 import type { Limits } from "../../../server/ui/Protocol.ts"
@@ -55,7 +55,8 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
     case "databases":
       return databases.length > 0
     case "machines":
-      // Every token may open this page, since the status has only the machines that it may read.
+      // Every token may open this page, because the server reports only the machines that the token
+      // may read.
       return true
     default:
       return page === ""
@@ -63,8 +64,9 @@ export const seesPage = (limits: Limits | undefined, page: string): boolean => {
 }
 
 /**
- * Returns true if the token may end a lease with these keys. Keys under Titan's reserved prefix
- * "abandoned" belong to their lease, so the token needs no separate right for them.
+ * Returns true if the token may end a lease that has these keys. That needs the right to write each
+ * key, except below `_titan/abandoned/`. Those keys only record lock requests that the lease's
+ * holder has given up.
  */
 export const mayDelete = (limits: Limits | undefined, keys: ReadonlyArray<string>): boolean =>
   keys.every((key) => key.startsWith(prefixOf("abandoned")) || permits(limits, "write", { prefix: ofText(key) }))

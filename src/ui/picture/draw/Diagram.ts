@@ -17,7 +17,10 @@ export interface View {
   /** The events to highlight, such as the causes of an event. All others are dimmed. */
   readonly highlighted: ReadonlySet<number> | undefined
   readonly selected: number | undefined
-  /** Fixed labels by event, for a picture in the docs. By default, important events have labels. */
+  /**
+   * The label of each event, by its index. Pictures for the docs set this to label only chosen
+   * events. By default, labels are generated.
+   */
   readonly labels?: ReadonlyMap<number, string>
   /** The moment from which times are counted. Default 0. */
   readonly originMs?: number
@@ -82,7 +85,7 @@ const drawLanes = (pen: Pen, { stretches }: Scene, { laneX }: Geometry, view: Vi
   }
 }
 
-/** The fates of messages that never arrive. */
+/** The values of a message's `fate` that mean it was lost. */
 const losses: ReadonlySet<string> = new Set(["Lost", "Cut", "Down"])
 
 const cross = "M-5 -5l10 10M5 -5l-10 10"

@@ -10,7 +10,7 @@ export interface Geometry {
   readonly width: number
   /** The x position at which the column of times ends and the lanes begin. */
   readonly left: number
-  /** The width of a lane with the space for its labels. */
+  /** The width of one server's lane, including the space for the labels of its events. */
   readonly lane: number
   readonly laneX: (node: number) => number
   readonly callX: (call: number) => number
@@ -58,10 +58,13 @@ const findEvent = (scene: Scene, geometry: Geometry, x: number, y: number, reach
   return best
 }
 
-/** The distance between the marks of one event. */
+/** The horizontal distance between two symbols of the same event, in pixels. */
 export const markWidth = 17
 
-/** Returns the event, message or call at a point, the nearest event first. */
+/**
+ * Returns the event, call or message at a point. The nearest event within `reach` pixels takes
+ * precedence over a call, and a call over a message.
+ */
 export const findAt = (scene: Scene, geometry: Geometry, x: number, y: number, reach = 14): Hit | undefined => {
   const event = findEvent(scene, geometry, x, y, reach)
   if (event !== undefined) return { _tag: "Event", index: event }

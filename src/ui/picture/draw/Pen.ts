@@ -1,6 +1,6 @@
 /** The few operations with which the diagram is drawn, on a canvas or as SVG. */
 
-/** The name of a color in the styles, without `--`. */
+/** The name of a CSS custom property that holds a color, without the leading `--`. */
 export type Color =
   | "ground"
   | "surface"

@@ -1,12 +1,16 @@
 /**
- * Finds the events that led to an event: it traces each message back to the step that sent it, and
- * each value back to the server's earlier step that set it. Steps that changed nothing are left
- * out.
+ * Finds the events that led to an event of a recorded test run. An event, also called a step, is
+ * one action of one server. The search follows a received message back to the step that sent it. It
+ * also follows a step back to the same server's earlier steps that enabled it, such as from a
+ * commit to the append.
  */
 import type { Mark } from "../../../testing/picture/Recording.ts"
 import { appliedIndex, eventAt, has, receivedBy, roleName, type Run } from "./Run.ts"
 
-/** The most events that are followed, the latest first. A longer list would be too much to read. */
+/**
+ * The search, which goes from the latest event backwards, stops once it has found this many events.
+ * A longer list would be too much to read.
+ */
 const followedMax = 40
 
 /** For each kind of step (`Mark`), the kinds of earlier steps of the same server that enable it. */
@@ -48,7 +52,10 @@ const findVotes = (run: Run, event: number): ReadonlyArray<number> => {
   return votes
 }
 
-/** Returns the failure of the previous leader that made a server stand for election. */
+/**
+ * Returns the crash or pause of the last leader before `event`, if there was one. It is the likely
+ * cause of an election.
+ */
 const findFailure = (run: Run, event: number): number | undefined => {
   const leads = run.recording.nodes.map((_, node) =>
     run.values.changes(node, "role").findLast((change) => change.event < event && roleName(change.value) === "Leader")
@@ -72,7 +79,8 @@ const directCauses = (run: Run, event: number): ReadonlyArray<number> => {
   // Ignore a received heartbeat that changed nothing, because it didn't cause what the server did
   // next.
   const message = marks.length === 0 && received?.isHeartbeat === true ? undefined : received
-  // A pre-vote without a message was caused by a timeout, so look for the leader's failure.
+  // A server that starts a pre-vote without having received a message has timed out. The likely
+  // cause is a failure of the leader.
   if (message === undefined && roleName(changes["role"]) === "PreCandidate") return presentOf(findFailure(run, event))
   const found: Array<number | null | undefined> = [message?.sentBy]
   for (const mark of marks) {

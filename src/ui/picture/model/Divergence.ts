@@ -1,6 +1,7 @@
 /**
- * Finds the first log entry after which the state machines of two servers differ. They must always
- * agree, so this shows a bug in `apply` at its origin.
+ * Finds the first log entry after which the state machines of two servers differ. Servers that have
+ * applied the same entries must have the same state, so that entry is where a bug in the machine's
+ * `apply` first shows.
  */
 import type { Json } from "../../../testing/picture/Recording.ts"
 import { isMachine, namesIn } from "./Machine.ts"
@@ -9,7 +10,9 @@ import { appliedIndex, eventAt, type Run } from "./Run.ts"
 export interface Divergence {
   /** The index of the log entry after which the states of the two servers differ. */
   readonly index: number
-  /** `event` applied that entry on one server, and `other` applied it on the other server. */
+  /**
+   * `event` and `other` are the indices of the events in which the two servers applied the entry.
+   */
   readonly event: number
   readonly other: number
 }
@@ -26,7 +29,10 @@ const hash = (path: string, value: Json): number => {
   return (a >>> 0) * 2 ** 16 + (b >>> 16)
 }
 
-/** Follows one server's state machine. The hash of a state is the sum over its parts. */
+/**
+ * Keeps a hash of the state of one server's state machine. A recording stores that state as values
+ * with paths, such as `machine.accounts.anna`, and `sum` adds up the hashes of these values.
+ */
 class Fingerprint {
   readonly #parts = new Map<string, number>()
   sum = 0
@@ -43,7 +49,10 @@ class Fingerprint {
     if (this.sum < 0) this.sum += 2 ** 52
   }
 
-  /** False if the recording has nothing of this state, or only a part. */
+  /**
+   * False if the machine's state was not recorded, or was cut because of its size. The path
+   * `machine.…` marks such a cut.
+   */
   get isWhole(): boolean {
     return this.#parts.size > 0 && !this.#parts.has("machine.…")
   }
@@ -54,7 +63,7 @@ interface Known {
   readonly sum: number
 }
 
-/** Returns the states after each entry, as far as they were recorded. */
+/** Maps each log index to the hashes of the servers' states after they applied that entry. */
 const collect = (run: Run): ReadonlyMap<number, ReadonlyArray<Known>> => {
   const prints = run.recording.nodes.map(() => new Fingerprint())
   const applied = new Map<number, Array<Known>>()
@@ -75,8 +84,8 @@ const collect = (run: Run): ReadonlyMap<number, ReadonlyArray<Known>> => {
 }
 
 /**
- * Returns the first difference. If most servers agree with each other, `event` belongs to the one
- * that differs.
+ * Returns the first entry after which two servers' states differ. If one server disagrees with
+ * several others, `event` is on that server.
  */
 export const findDivergence = (run: Run): Divergence | undefined => {
   for (const [index, known] of [...collect(run)].toSorted(([a], [b]) => a - b)) {

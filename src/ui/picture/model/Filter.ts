@@ -3,8 +3,8 @@ import type { Mark } from "../../../testing/picture/Recording.ts"
 import { eventAt, type Run } from "./Run.ts"
 
 /**
- * A kind of event that can be hidden: a `Mark`, such as an election or a commit, or `Message` for
- * steps that only pass a message on.
+ * A kind of event that the user can hide: a `Mark`, such as an election or a commit, or `Message`.
+ * `Message` stands for all events without a mark, such as those that only send or receive.
  */
 export type Kind = Mark | "Message"
 
@@ -16,7 +16,7 @@ export interface Filter {
   readonly hasHeartbeats: boolean
   /** Shows only these events. */
   readonly only: ReadonlySet<number> | undefined
-  /** Shows these events whatever their kind and key, because they explain something. */
+  /** Events that are shown regardless of their kind and key, such as the highlighted causes. */
   readonly always: ReadonlySet<number>
 }
 
@@ -37,11 +37,11 @@ export const makeTest = (run: Run, filter: Filter): (event: number) => boolean =
   }
 }
 
-/** Returns the positions of the calls that are shown. */
+/** Returns the client calls that are shown, as indices into the recording's `calls`. */
 export const listCalls = (run: Run, { key }: Filter): ReadonlyArray<number> =>
   run.recording.calls.flatMap(({ keys }, call) => hasKey(keys, key) ? [call] : [])
 
-/** Returns the set with `value` if it was missing, and without it otherwise. */
+/** Returns a copy of `set` in which `value` is added if it was missing, or else removed. */
 export const toggled = <A>(set: ReadonlySet<A>, value: A): ReadonlySet<A> => {
   const next = new Set(set)
   if (!next.delete(value)) next.add(value)

@@ -1,6 +1,7 @@
 /**
- * Places events on the vertical axis. The distance between events grows with the time between them,
- * but quiet times are folded to a fixed height.
+ * Places events on the vertical axis of the space-time diagram. The distance between events grows
+ * with the time between them, but a long period without events is compressed to a fixed height. A
+ * "height" is usually a position on this axis, in pixels from the top.
  */
 import { type Filter, makeTest } from "./Filter.ts"
 import { eventAt, has, receivedBy, roleName, type Run } from "./Run.ts"
@@ -148,7 +149,10 @@ export const listStretches = (run: Run, layout: Layout, node: number): ReadonlyA
   return stretches
 }
 
-/** Finds the spans that reach into a part of the diagram, however long they are. */
+/**
+ * An index that finds the spans that overlap a vertical range, including long spans that begin far
+ * above it.
+ */
 export class Spans {
   readonly #spans: ReadonlyArray<Span>
   /** For each span, the greatest `bottom` of it and all spans before it. */

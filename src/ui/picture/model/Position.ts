@@ -25,7 +25,10 @@ const kinds: ReadonlyArray<Kind> = ["Message", ...marks.map(([mark]) => mark)]
 const integer = (text: string | null, end: number): number | undefined =>
   text !== null && /^\d+$/.test(text) && Number(text) < end ? Number(text) : undefined
 
-/** Reads a hash. Anything that the recording doesn't have is ignored. */
+/**
+ * Parses the URL's hash, and ignores events, calls and servers that the recording doesn't have.
+ * `start` supplies the defaults for `event` and `explained`.
+ */
 export const parsePosition = (hash: string, { calls, events, nodes }: Recording, start: Position): Position => {
   const query = new URLSearchParams(hash.replace(/^#/, ""))
   const hidden = new Set(query.get("hide")?.split(",") ?? [])

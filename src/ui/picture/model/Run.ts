@@ -1,4 +1,8 @@
-/** A recording, with indexes that link each event to its messages and to its neighbours. */
+/**
+ * The recording of a test run, with lookup tables that link each event to its messages and to the
+ * same server's previous and next event. Events, messages and servers (`node`) are identified by
+ * their indices in the recording's lists.
+ */
 import type { Json, Mark, RecordedEvent, RecordedMessage, Recording } from "../../../testing/picture/Recording.ts"
 import { Values } from "./Values.ts"
 
@@ -72,11 +76,16 @@ export const makeRun = (recording: Recording): Run => {
   return { recording, values: new Values(recording), times, received, sent, ...linkEvents(recording), isQuiet }
 }
 
-/** Returns a server's value after an event, whichever server the event happened on. */
+/**
+ * Returns the value at `path`, such as `term`, in the state of the server `node` just after
+ * `event`. The event may have happened on another server.
+ */
 export const valueAt = (run: Run, node: number, path: string, event: number): Json | undefined =>
   run.values.find(node, path, event)?.value
 
-/** Returns the last entry that a server has applied in an event. */
+/**
+ * Returns the index of the last log entry that `event` applied, or `undefined` if it applied none.
+ */
 export const appliedIndex = (run: Run, event: number): number | undefined => {
   const { changes, marks, text } = eventAt(run, event)
   if (!marks.includes("Apply")) return undefined
@@ -87,7 +96,9 @@ export const appliedIndex = (run: Run, event: number): number | undefined => {
   return typeof changes["lastApplied"] === "number" ? changes["lastApplied"] : undefined
 }
 
-/** Returns the name of a role, which is the value itself or its field `_tag`. */
+/**
+ * Returns the name of a recorded Raft role, which is either a string or an object with a `_tag`.
+ */
 export const roleName = (role: Json | undefined): string => {
   if (typeof role === "string") return role
   const tag = typeof role === "object" && role !== null && "_tag" in role ? role["_tag"] : undefined

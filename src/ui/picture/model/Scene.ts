@@ -6,12 +6,12 @@ import type { Run } from "./Run.ts"
 export interface Scene {
   readonly run: Run
   readonly layout: Layout
-  /** The servers with a lane. */
+  /** The servers that are shown. Each is drawn as a vertical line, its *lane*. */
   readonly nodes: ReadonlyArray<number>
   readonly stretches: ReadonlyMap<number, ReadonlyArray<Stretch>>
   readonly messages: Spans
   readonly calls: Spans
-  /** The column of each call. Calls at the same time have different columns. */
+  /** The column in which each client call is drawn, so that concurrent calls stand side by side. */
   readonly columns: ReadonlyMap<number, number>
   readonly columnCount: number
   readonly faults: ReadonlyArray<Span>

@@ -1,4 +1,7 @@
-/** Finds the next event to look at: one step on, or the next election, fault or violation. */
+/**
+ * Finds the event to select when the user steps forward or back, or jumps to an election, fault or
+ * violation.
+ */
 import type { Mark } from "../../../testing/picture/Recording.ts"
 import { eventAt, type Run } from "./Run.ts"
 import { countUpTo } from "./Values.ts"
@@ -36,13 +39,14 @@ const targets: { readonly [T in Target]: ReadonlyArray<Mark> } = {
   Violation: ["Violation"]
 }
 
-/** Returns the events to which a button jumps, ascending. */
+/** Returns the events that the button for `target` jumps between, in ascending order. */
 export const listTargets = (run: Run, target: Target): ReadonlyArray<number> => {
   const { events, faults, violation } = run.recording
   const marked = events.flatMap(({ marks }, event) =>
     targets[target].some((mark) => marks.includes(mark)) ? [event] : []
   )
-  // A fault without an event of its own, such as a partition, begins at the next event.
+  // Some faults, such as a partition, have no event of their own. So also jump to the first event
+  // after the start of each fault.
   const begun = target === "Fault"
     ? faults.map(({ fromMs }) => Math.min(countUpTo(run.times, fromMs), events.length - 1))
     : []
@@ -50,7 +54,10 @@ export const listTargets = (run: Run, target: Target): ReadonlyArray<number> => 
   return [...new Set([...marked, ...begun, ...broken])].filter((event) => event >= 0).toSorted((a, b) => a - b)
 }
 
-/** Returns the event that broke a property, or else the last one before the violation. */
+/**
+ * Returns the event that violated a checked property, or the last event before the violation if no
+ * single event did. Returns -1 if the run has no violation.
+ */
 export const violationEvent = ({ recording: { violation }, times }: Run): number => {
   if (violation === null) return -1
   return violation.event ?? Math.max(0, countUpTo(times, violation.atMs) - 1)

@@ -31,7 +31,10 @@ const ranks: ReadonlyMap<Mark, number> = new Map(marks.map(([mark], i) => [mark,
 export const rankedMarks = (run: Run, event: number): ReadonlyArray<Mark> =>
   eventAt(run, event).marks.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0))
 
-/** Shortens a large term or index to its last digits. A real cluster starts with such numbers. */
+/**
+ * Shortens a large term or index to its last digits. Outside of simulations, terms and indices are
+ * large because their first values come from the clock.
+ */
 export const shortNumber = (value: number): string => value < 100_000 ? String(value) : `…${String(value).slice(-4)}`
 
 const textOf = (value: Json | undefined): string => typeof value === "number" ? ` ${shortNumber(value)}` : ""

@@ -1,4 +1,7 @@
-/** The whole page: the violation, the controls, the diagram and the details of an event. */
+/**
+ * The page that shows a recorded test run: a summary of the rule that it violated, the controls,
+ * the space-time diagram and the details of the selected event.
+ */
 import type { VNode } from "preact"
 import { useMemo, useState } from "preact/hooks"
 import { causesOf } from "../model/Causes.ts"

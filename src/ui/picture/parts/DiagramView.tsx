@@ -1,4 +1,7 @@
-/** The diagram itself. The canvas covers the visible part, and only that is drawn. */
+/**
+ * The scrollable space-time diagram. Its canvas is only as large as the visible area, and is
+ * redrawn on every scroll.
+ */
 import type { RefObject, VNode } from "preact"
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks"
 import { drawDiagram, drawNames } from "../draw/Diagram.ts"

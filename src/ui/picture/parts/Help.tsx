@@ -1,4 +1,4 @@
-/** Explains the symbols, colors and keys. */
+/** The dialog that explains the diagram's symbols and colors, and the keyboard shortcuts. */
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
 import type { Mark } from "../../../testing/picture/Recording.ts"

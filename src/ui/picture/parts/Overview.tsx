@@ -1,4 +1,6 @@
-/** The whole run in a narrow column. Click or drag to move the diagram. */
+/**
+ * A minimap of the whole run, in a narrow column. Clicking or dragging in it scrolls the diagram.
+ */
 import type { VNode } from "preact"
 import { useRef } from "preact/hooks"
 import { colorOf, type Pen, rectangle, segment } from "../draw/Pen.ts"
@@ -14,9 +16,9 @@ interface Props {
 }
 
 /**
- * Returns a function that tells whether a part of a lane is worth drawing: it must end at least
- * half a pixel below the last one drawn. A long run has thousands of parts in the height of a
- * pixel.
+ * Returns a function that tells whether a rectangle in a server's column is worth drawing. It must
+ * end at least half a pixel below the last one drawn there, because a long run can have thousands
+ * of rectangles per pixel.
  */
 const makeIsVisible = (): (node: number, bottom: number) => boolean => {
   const drawn = new Map<number, number>()

@@ -9,7 +9,7 @@ import { eventAt, type Run } from "../model/Run.ts"
 const format = (value: Json | undefined): string =>
   value === undefined || value === null ? "none" : typeof value === "string" ? value : JSON.stringify(value)
 
-/** A JSON value, one line for each part. Added lines begin with +, removed ones with −. */
+/** Shows the diff of two JSON values. Added lines begin with +, and removed lines with −. */
 const Difference = (
   { after, before }: { readonly before: Json | undefined; readonly after: Json | undefined }
 ): VNode => {

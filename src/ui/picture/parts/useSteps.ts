@@ -1,4 +1,4 @@
-/** Moves the selection, by buttons and by keys. */
+/** Selects another event when the user presses a step button or a keyboard shortcut. */
 import { useEffect, useRef } from "preact/hooks"
 import type { Run } from "../model/Run.ts"
 import { listTargets, stepIn, stepOfServer } from "../model/Steps.ts"
@@ -8,8 +8,8 @@ import type { SetPosition } from "./usePosition.ts"
 interface Options {
   readonly run: Run
   /**
-   * `event` is the selected event, `causes` are the events that led to the highlighted one, and
-   * `shown` are those that pass the filters.
+   * `event` is the selected event. `causes` are the highlighted events, which show what led to some
+   * event. `shown` are the events that pass the filters.
    */
   readonly event: number
   readonly causes: ReadonlyArray<number>
