@@ -52,7 +52,7 @@ export class KeyBrowser {
 
   async expand(prefix: Key): Promise<void> {
     this.open.add(prefix)
-    if (!this.listings.has(prefix)) await this.#load(prefix)
+    if (!this.listings.has(prefix) || this.problems.has(prefix)) await this.#load(prefix)
     else this.#onUpdate()
   }
 
