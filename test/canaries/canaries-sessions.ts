@@ -249,8 +249,9 @@ export const canaries: ReadonlyArray<Canary> = [
     file: client,
     find: "        item.isUnknown = true\n",
     replace: "",
-    caughtBy: "simulation",
-    property: /^(?:Linearizability|Revisions rise|a command is applied at most once|not applied means not applied)/
+    caughtBy: "tests",
+    tests: ["test/services/client/ClientSession.test.ts"],
+    property: /ends a command that it may have executed|does not allow another attempt/
   },
   {
     id: "R4t3",
