@@ -59,7 +59,8 @@ const os = process?.platform === "linux" ? process.getBuiltinModule?.("node:os")
 
 /**
  * Returns the milliseconds since this machine started. Two processes of one machine get the same
- * time, except for the resolution of the uptime.
+ * time, except for the resolution of the uptime. A browser counts from the start of the page
+ * instead.
  */
 export const bootTimeMs: () => number = make({
   monotonicMs,

@@ -1,7 +1,7 @@
 /**
  * Remembers what a machine's `apply` has returned on the servers of one test cluster. If two calls
  * with the same arguments have different outcomes, `apply` is impure. This test works whatever
- * `apply` reads, such as a variable of their module or `node:crypto`.
+ * `apply` reads, such as a variable of its module or `node:crypto`.
  */
 import { memoize } from "effect/Function"
 

@@ -1,7 +1,7 @@
 /**
  * With the setting `keepVoters`, the leader replaces a voter that stays silent with a *spare*, a
- * server that waits to join. `domain/Replacements.ts` makes that decision. This module reports
- * coming replacements in the status, and logs coming and completed ones.
+ * learner that waits to become a voter. `domain/Replacements.ts` makes that decision. This module
+ * reports coming replacements in the status, and logs coming and completed ones.
  */
 import * as Effect from "effect/Effect"
 import type { Configuration } from "../../../domain/Configuration.ts"

@@ -117,9 +117,9 @@ const notLeader = (state: NodeState.NodeState): NotLeader => {
 const accepted: Admission = { _tag: "Accept", ifUnreadable: undefined }
 
 /**
- * Decides whether a command may enter the log. If `received.voided` is set, the command has already
- * failed the check against the schema of the machine's running version, and `command` is a
- * placeholder that no server applies.
+ * Decides whether a command may enter the log. If `received.voided` is set, the command was already
+ * refused while it was adapted to the machine's running version (`Translator.ts`), and `command` is
+ * a placeholder that no server applies.
  */
 export type Admit = (
   command: Uint8Array,
@@ -163,9 +163,9 @@ export const make = (parts: Parts): Admit => {
     }
     // The feature level is about to rise. Refuse with `Overloaded`, so that the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
-    // The command was refused when it was checked against the running version's schema. In a
-    // session, its placeholder still goes through the log, which alone can tell whether an earlier
-    // attempt was applied (rule R4).
+    // The command was refused while it was adapted to the machine's running version. In a session,
+    // its placeholder still goes through the log, which alone can tell whether an earlier attempt
+    // was applied (rule R4).
     if (isVoided) return sequenced === undefined ? { _tag: "Answer", answer: unreadable } : accepted
     // A command that is too new for the cluster's feature level is refused at once only if it has
     // no session. In a session, a retry may arrive after the level has risen, and must get the same

@@ -58,9 +58,9 @@ const replyWithoutLog = (received: Received | undefined, answer: Uint8Array): Ui
     : finishOf(received)?.(answer) ?? answer
 
 /**
- * Builds the reply to a refused command of a session. A placeholder went through the log, because
- * an earlier attempt may have been applied. If none was, the placeholder's result is "unreadable",
- * and the caller gets `refusal`.
+ * Builds the reply to a refused command of a session. The command, or a placeholder for it, went
+ * through the log, because an earlier attempt may have been applied. If none was, the result is
+ * "unreadable", and the caller gets `refusal`.
  */
 const refusing = (refusal: Uint8Array, received: Received | undefined): Finish => (answer) =>
   replyWithoutLog(received, isUnreadable(answer) ? refusal : answer)
