@@ -57,7 +57,7 @@ type Json = any
  * or `RetryLater`, the job pauses in its worker and stays `running`. This applies to pauses of up
  * to five minutes, within the first half of `timeLimit`. A pausing job still counts against the
  * limit of its group and against `totalConcurrency`. A limiter does lose its slot if it surrounds a
- * wait, or a step whose result can't be stored.
+ * wait, a step with a longer pause, or a step whose result can't be stored.
  *
  * While a job pauses, the worker takes other jobs. It runs the steps of at most `concurrency` jobs
  * at once. That limit does not apply to code outside of steps. A step that is due goes before new

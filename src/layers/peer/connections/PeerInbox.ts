@@ -100,8 +100,9 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /** Counts messages of `from` that have arrived, and their bytes. */
   readonly heard?: (from: NodeId, messages: number, bytes: number) => void
   /**
-   * Returns true if the server at `id`'s address refused this server the last time that it answered
-   * a call. Clients must not be redirected there.
+   * Returns true if a refusal, such as for another cluster id, has shown that the server at `id`'s
+   * address can't serve this cluster, and no call to `id` has succeeded since. Clients must not be
+   * redirected there.
    */
   readonly isRefusedBy: (id: NodeId) => boolean
   /** Returns the current address of `id`, for redirects of clients. */

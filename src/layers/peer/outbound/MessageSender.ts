@@ -9,9 +9,10 @@
  * a batch. The sender requests an acknowledgement for every few batches, and for the first batch
  * after a pause. An acknowledgement covers all earlier batches too (`SendWindow.ts`). This bounds
  * the batches and bytes in flight, so that on a slow link the pings never wait behind them for
- * longer than the ping timeout. With the defaults, the worst case (4 MiB of unacknowledged batches,
- * plus two messages of 8 MiB) needs a link of about 350 Mbit/s. A slower link needs a longer
- * `pingTimeoutMs`, which follows the election timeout.
+ * longer than the ping timeout. With the defaults, the worst case is 4 MiB of unacknowledged
+ * batches, plus two messages that each carry a command of the largest size, 8 MiB. That needs a
+ * link of about 350 Mbit/s. A slower link needs a longer `pingTimeoutMs`, which follows the
+ * election timeout.
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
