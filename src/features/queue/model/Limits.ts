@@ -212,7 +212,10 @@ export const clockStepMs = 10_000
 export const clockJumpMs = 86_400_000
 /**
  * The number of a queue's stored rate limits that a command reads at first. From feature level 4
- * on, it also looks up any further ones that a worker uses (`RateLimitRules.ts`).
+ * on, it also looks up those that workers use, up to `rateLimitsMax` (`RateLimitRules.ts`).
+ *
+ * This is also the most distinct `groupRate` values that a command compares. It ignores any further
+ * ones (`GroupRateRules.ts`).
  */
 export const rateLimitsReadMax = 16
 /** The number of different rate limits that a queue obeys, from feature level 4 on. */

@@ -35,8 +35,9 @@ const warnOfIgnored = (run: JobSteps): Effect.Effect<void> =>
   }, { discard: true })
 
 /**
- * Finishes a run: waits for the steps that still run, and aborts them if the job will run again.
- * `exit` is the handler's result, or `undefined` if the handler was interrupted.
+ * Finishes a run. It gives the steps that still run some time to end (`drain`), and aborts the
+ * remaining ones if the run has failed, is stuck, or has released its job. `exit` is the handler's
+ * result, or `undefined` if the handler was interrupted.
  */
 export const endSteps = Effect.fnUntraced(
   function*(run: JobSteps, exit: Exit.Exit<unknown, unknown> | undefined, restore: Restore) {

@@ -19,7 +19,12 @@ export interface Rate {
   readonly perMs: number
 }
 
-/** Returns the lowest `groupRate` among the queue's workers, which applies to all of them. */
+/**
+ * Returns the lowest `groupRate` among the queue's workers, which applies to all of them. It reads
+ * only the first `rateLimitsReadMax` distinct rates in key order, so it can miss a lower one.
+ * Returns `undefined` if no worker has a rate, or while a worker of an earlier version decides
+ * which jobs of groups run next (`hasCoordinator`).
+ */
 export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
   const rates: Array<Rate> = []
   let [next] = hasFeature(store, "groupRates") ? store.first(keys.groupRates, 1) : []
@@ -54,7 +59,7 @@ export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, p
 
 /**
  * Writes the current time into a start's key, and schedules its expiry. It does so if the key has
- * no time yet, or a time in the future, which shows that the clock was set back.
+ * no time yet, or a time more than `clockStepMs` ahead, which shows that the clock was set back.
  */
 export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
   if (!hasFeature(store, "groupRates") || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return

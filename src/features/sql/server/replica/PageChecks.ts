@@ -162,8 +162,9 @@ export class PageChecks {
 
   /**
    * Checks the pages after a writer has opened, before its first statement. A small database is
-   * checked completely each time. A large one is checked completely only once in a term; after
-   * that, only the pages that checkpoints have moved are checked.
+   * checked completely each time. A large one is checked completely only once in a term, and this
+   * method waits at most `delayMsMax` for that check. After that, only the pages that checkpoints
+   * have moved are checked.
    */
   beforeWriting(term: number): Effect.Effect<unknown> {
     return this.#run((copy) => {

@@ -46,8 +46,11 @@ export interface NewRecord {
 export type KnownRecord = StepRecord & { readonly revision?: number }
 
 /**
- * The kinds of records that only `write` stores. If the store has one that this run doesn't know,
- * another run has written it (see `isOutdated`).
+ * The kinds of records that `isOutdated` checks. A run creates them with `write`, which remembers
+ * them. So if the store has one that this run doesn't know, another run has written it.
+ *
+ * The other kinds would not show that. For example, a message can come from any client, and `write`
+ * doesn't remember the notes and log lines that it stores along with a record.
  */
 const written: ReadonlySet<string> = new Set(["step", "sleep", "wait", "children", "end", "ended", "failed", "attempt"])
 
