@@ -57,9 +57,10 @@ export interface WithMachines {
 }
 
 /**
- * Your own storage and transport. Each option is a function that gets the id of the server and
- * Titan's standard Layer. It returns a Layer, which may wrap the standard one or replace it. The
- * errors and requirements of the returned Layer become the server's.
+ * Your own storage and transport. Each option is a function with three arguments: the id of the
+ * server, Titan's standard Layer, and an object with the `clusterId`. It returns a Layer, which may
+ * wrap the standard one or replace it. The errors and requirements of the returned Layer become the
+ * server's.
  *
  * @category options
  * @since 0.3.0

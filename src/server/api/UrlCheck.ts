@@ -40,9 +40,9 @@ const none: ReadonlySet<string> = new Set()
  * instead of `?dry-run=true` would make a change instead of previewing it. `?form=7` instead of
  * `?from=7` would start a watch that misses changes.
  *
- * A path in this table is also refused if it is written with percent escapes. `/v1/snapshot` is
- * here for that reason: it needs a higher role than other reads, and another spelling would evade
- * that check.
+ * A path in this table is also refused if it has percent escapes, except in the name of a
+ * procedure. `/v1/snapshot` is here for that reason: it needs a higher role than other reads, and
+ * another spelling would evade that check.
  */
 const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
   members: ofChanges,

@@ -107,7 +107,8 @@ export const ofDirectory = Effect.fnUntraced(function*(
     identity && { path: file, read: MachineFile.read(directory, identity, file) }
   // The end of the log may be uncommitted. The server's file `checksums` names an index that it has
   // applied, so the log is committed up to there. The file `verdict` says whether the server's
-  // state has diverged from the others'. If it has, the checksums are ignored.
+  // state has diverged from the others'. If it has, `checksums` isn't trusted, and the replay
+  // fails.
   const noted = yield* findExpected(
     { checksumNotes: notes("checksums"), verdictNotes: notes("verdict") },
     { entries, prev: snapshot.last, snapshot, ...(movesTo !== undefined && { movesTo }) }

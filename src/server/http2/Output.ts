@@ -1,5 +1,6 @@
 /**
- * Collects the frames for a connection, and writes those of one turn of the event loop together.
+ * Collects the frames for a connection, so that several share one write. The first `push` queues a
+ * microtask, which writes all frames that have been pushed by the time it runs.
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"

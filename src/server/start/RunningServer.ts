@@ -100,8 +100,8 @@ const transferBeforeStop = Effect.gen(function*() {
 })
 
 /**
- * Prepares a planned stop. If a new process already waits to take over the data directory, tells it
- * to keep waiting. Then transfers the leadership, and lets the open transactions of libSQL clients
+ * Prepares a planned stop. From now on, a new process that wants the data directory is told to keep
+ * waiting. Transfers the leadership, and meanwhile lets the open transactions of libSQL clients
  * finish.
  */
 export const beforeStop = Effect.fnUntraced(

@@ -242,8 +242,8 @@ export const skipIdleTime = Effect.fnUntraced(function*(
 })
 
 /**
- * Returns whether some node has all of the leader's committed entries, but has yet to apply them.
- * That is usually a follower to which the leader is about to announce the commit.
+ * Returns whether some node's log ends at the leader's commit index, but the node has yet to apply
+ * all of it. That is usually a follower to which the leader is about to announce the commit.
  */
 export const isAnnouncing = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
   const leader = statuses.find(({ role }) => role === "Leader")

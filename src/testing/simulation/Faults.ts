@@ -372,8 +372,8 @@ export class Injector {
   /**
    * Crashes a node and damages its snapshot, so that it loses its state. Such a node can't stand
    * for election until a leader sends it a snapshot, so enough healthy voters must remain to elect
-   * one. The snapshot is therefore left intact if a voter has already lost its state, or if there
-   * are fewer than three voters.
+   * one. The snapshot is therefore left intact if a voter has already lost its state, if there may
+   * be fewer than three voters, or while `holdDamage` is in effect.
    */
   #damage(node: NodeId, keepUnits: number): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {

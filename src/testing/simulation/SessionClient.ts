@@ -29,7 +29,7 @@ interface Parts {
   readonly attemptMs: number
   /**
    * The longest pause after the first failed attempt, in milliseconds. The limit doubles with
-   * further attempts.
+   * further attempts, but no pause exceeds 400 ms.
    */
   readonly pauseMsMax: number
   readonly counts: Counts

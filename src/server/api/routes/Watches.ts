@@ -78,9 +78,9 @@ const ending = ({ message }: SubscriptionFailed | Forbidden): string => `: ${mes
 const refuse = (request: Request, error: SubscriptionFailed): Effect.Effect<Answer, Errors.BadRequest | Malformed> => {
   const { message, reason } = error
   if (reason === "Refused") return bad(message)
-  // All other reasons are temporary, so an `EventSource` should reconnect. It does so only after a
-  // stream that ends normally, so send such a stream instead of an error. For example, a server
-  // that has just started may not know yet that the cluster is upgraded.
+  // All other reasons are temporary, so an `EventSource` should reconnect. An error status would
+  // make it give up, so send a stream that ends instead. For example, a server that has just
+  // started may not know yet that the cluster is upgraded.
   if (isEventSource(request)) return Effect.succeed(eventStream(Stream.make(ending(error))))
   return reason === "Unsupported"
     ? Effect.fail(new Malformed({ message, reason: "TooNew" }))
