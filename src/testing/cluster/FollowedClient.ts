@@ -40,8 +40,8 @@ const nameOf = ({ kind, name }: Work) => (): string => `${kind} ${JSON.stringify
 const followIterator = <A>(iterator: AsyncIterableIterator<A>, time: ProgramTime): AsyncIterableIterator<A> => {
   const { next, [Symbol.asyncIterator]: loop } = iterator
   iterator.next = () => time.follow(next.call(iterator), undefined, () => "a watch or another iterator")
-  // `for await` may get another iterator object, which must be followed too. That object's
-  // `Symbol.asyncIterator` returns the object itself.
+  // `for await` calls this method, and may get a different iterator, which must be followed too. If
+  // it gets the same iterator back, that one is followed already.
   iterator[Symbol.asyncIterator] = () => {
     const inner = loop.call(iterator)
     return inner === iterator ? inner : followIterator(inner, time)

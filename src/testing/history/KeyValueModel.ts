@@ -239,9 +239,9 @@ export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<
     return next === undefined ? [] : [next]
   },
   keyOf: stateKey,
-  // Of two states that differ only in `floor`, the one with the lower floor allows every
-  // continuation that the other allows, as `rank` requires. That stays true, because each mutation
-  // raises both floors alike.
+  // If two states differ only in `floor`, the one with the lower floor allows every continuation
+  // that the other allows, as `rank` requires. That stays true, because each mutation raises both
+  // floors alike.
   rank: ({ floor }) => floor,
   // An answer that reports no mutation counts as a read, which the search puts at the earliest
   // possible point of the order. Trying later points would gain nothing. An answer that shows a

@@ -121,10 +121,10 @@ export class Timelines implements Source {
     this.#hasBegun = this.id() !== undefined
     if (this.#hasBegun) {
       const beganAt = this.#parts.machine.timelines?.beganAt?.(this.#parts.clusterId) ?? 0
-      // Sessions with a lower id count as being from an earlier timeline. A session's id is a log
-      // index. Put the limit somewhat before the timeline's first entry, because sessions can be
-      // opened shortly before that entry if a member is missing. The sessions that a restore brings
-      // back from a backup have far lower ids, so they stay below the limit.
+      // A session's id is a log index. Sessions with an id below `#firstSession` count as being
+      // from an earlier timeline. Set it somewhat before the timeline's first entry: while a member
+      // is missing, the leader can't write that entry yet, but already opens sessions. The sessions
+      // that a restore brings back from a backup have far lower ids, so they stay below it.
       this.#firstSession = Math.max(0, beganAt - lostIndicesMax)
     }
     // Resume the subscriptions first, so that they see the writes that have been waiting too.

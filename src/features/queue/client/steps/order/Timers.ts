@@ -89,7 +89,10 @@ export class Timers {
     return this.#pending.size
   }
 
-  /** True if there are facts about timers that must be stored before the next call starts. */
+  /**
+   * True if something has happened that the job's history doesn't have yet, such as a timer that
+   * has begun or fired. It must be stored before the next call starts.
+   */
   get hasNews(): boolean {
     return this.#facts.length > 0
   }
