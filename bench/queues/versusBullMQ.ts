@@ -19,10 +19,19 @@ import * as Table from "../harness/table.ts"
 import type { Place, Round } from "./jobs.ts"
 import * as Redis from "./redis.ts"
 
-/** `rate`: jobs per second for the latencies, which both sides can complete. */
+/**
+ * `jobs`: the jobs of a first pass that finds each side's rates (see `lasting`). `rate`: jobs per
+ * second for the latencies, which both sides can complete.
+ */
 const rows = [{ workers: 1, jobs: 1000, rate: 10 }, { workers: 64, jobs: 10_000, rate: 100 }] as const
 
-type Row = { readonly workers: number; readonly jobs: number; readonly rate: number }
+interface Row {
+  readonly workers: number
+  readonly jobs: number
+  /** The number of jobs whose adding is timed. The others are added quickly. Default: all. */
+  readonly timed?: number
+  readonly rate: number
+}
 
 const warmup: ReadonlyArray<Row> = [{ workers: 64, jobs: 5000, rate: 100 }, { workers: 1, jobs: 200, rate: 10 }]
 
@@ -45,12 +54,13 @@ const start = Effect.fnUntraced(
 type Side = Effect.Success<ReturnType<typeof start>>
 
 const measure = Effect.fnUntraced(
-  function*({ added, adder, worker }: Side, { jobs, rate, workers }: Row, seconds: number) {
+  function*({ added, adder, worker }: Side, { jobs, rate, timed = jobs, workers }: Row, seconds: number) {
     const ask = (client: Clients.Client<Round>, round: Omit<Round, "first" | "inFlight">) =>
       client({ ...round, first: added.count, inFlight: workers }).pipe(
         Effect.flatMap((outcome) => Clients.combine([outcome]))
       )
-    const adding = yield* ask(adder, { task: "add", jobs })
+    const adding = yield* ask(adder, { task: "add", jobs: timed })
+    if (timed < jobs) yield* adder({ task: "add", jobs: jobs - timed, first: added.count + timed, inFlight: 256 })
     const completing = yield* ask(worker, { task: "work", jobs })
     added.count += jobs
     const warmup = rate * settleSeconds
@@ -67,6 +77,15 @@ const measure = Effect.fnUntraced(
 )
 
 type Reading = Effect.Success<ReturnType<typeof measure>>
+
+/**
+ * Returns the row with so many jobs that adding and completing each take at least `seconds`, at the
+ * rates of an earlier pass.
+ */
+const lasting = (row: Row, { addedPerSecond, completedPerSecond }: Reading, seconds: number): Row => {
+  const timed = Math.ceil(addedPerSecond * seconds)
+  return { ...row, timed, jobs: Math.max(timed, Math.ceil(completedPerSecond * seconds)) }
+}
 
 const medians = (readings: ReadonlyArray<Reading>): Reading => {
   const of = (field: keyof Reading) => Table.median(readings.map((reading) => reading[field]))
@@ -114,10 +133,12 @@ export const bench = Effect.fnUntraced(function*({ nodeOptions, rounds, seconds 
   const results: Array<{ readonly workers: number; readonly queue: string } & Reading> = []
   for (const row of rows) {
     const readings = sides.map((): Array<Reading> => [])
+    const first = yield* Effect.forEach(sides, (side) => measure(side, row, 1))
+    const sized = first.map((reading) => lasting(row, reading, seconds))
     for (let round = 0; round < rounds; round++) {
       for (const [i, side] of sides.entries()) {
         yield* Table.progress(`${row.workers} workers, ${side.name}, round ${round + 1} of ${rounds}`)
-        readings[i]?.push(yield* measure(side, row, seconds))
+        readings[i]?.push(yield* measure(side, sized[i] ?? row, seconds))
       }
     }
     yield* Table.progress("")

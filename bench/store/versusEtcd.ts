@@ -23,7 +23,7 @@ import * as Picture from "./picture.ts"
 const keys = 10_000
 const valueBytes = 256
 
-/** `total`: the number of operations in a round of etcd. A round of Titan lasts `seconds`. */
+/** `total`: the number of operations of etcd's client, which runs to a count instead of a time. */
 type Row =
   & { readonly name: string; readonly inFlight: number; readonly total: number }
   & (
@@ -31,7 +31,7 @@ type Row =
     | { readonly shape: "etcd-client"; readonly operation: Round["operation"] | "watch" }
   )
 
-/** Requests in flight, with the number of operations for etcd. */
+/** Requests in flight, with the `total` of a first pass that finds the rate (see `lasting`). */
 const loads = {
   put: [[1, 2000], [16, 8000], [64, 16_000], [256, 24_000], [1000, 30_000]],
   get: [[64, 20_000], [256, 24_000]]
@@ -124,6 +124,13 @@ const measureTitan = Effect.fnUntraced(function*(
   return { ...reading, serverCpuMicros: reading.leaderCpuMicros + 2 * reading.followerCpuMicros }
 })
 
+/**
+ * Returns the row with as many operations as take `seconds` at the rate of an earlier pass. Watches
+ * keep their number, because they all stay open until the round ends.
+ */
+const lasting = (row: Row, { perSecond }: Reading, seconds: number): Row =>
+  row.operation === "watch" ? row : { ...row, total: Math.ceil(perSecond * seconds) }
+
 const medians = (readings: ReadonlyArray<Reading>): Reading => ({
   perSecond: Table.median(readings.map((reading) => reading.perSecond)),
   p50Ms: Table.median(readings.map((reading) => reading.p50Ms)),
@@ -181,17 +188,19 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
   yield* Table.progress("warming up")
   yield* Loaded.warmUp(titan.loaded, { keys, valueBytes })
   for (const row of etcdClientRows) yield* measureTitan(row, titan, etcd, options.seconds)
-  yield* Console.log(`${options.rounds} rounds, ${options.seconds} s each for Titan, ${valueBytes}-byte values`)
+  yield* Console.log(`${options.rounds} rounds, ${options.seconds} s each, ${valueBytes}-byte values`)
   yield* Console.log(heading)
   const ratios: Record<string, number> = {}
   const measured: Array<{ readonly name: string; readonly etcd: Reading; readonly titan: Reading }> = []
   for (const row of rows.filter(({ name }) => options.rows.length === 0 || options.rows.includes(name))) {
     const theirs: Array<Reading> = []
     const ours: Array<Reading> = []
+    const theirRow = lasting(row, yield* withEtcdClient(row, etcd), options.seconds)
+    const ourRow = lasting(row, yield* measureTitan(row, titan, etcd, 1), options.seconds)
     for (let round = 0; round < options.rounds; round++) {
       yield* Table.progress(`${row.name}, round ${round + 1} of ${options.rounds}`)
-      theirs.push(yield* withEtcdClient(row, etcd))
-      ours.push(yield* measureTitan(row, titan, etcd, options.seconds))
+      theirs.push(yield* withEtcdClient(theirRow, etcd))
+      ours.push(yield* measureTitan(ourRow, titan, etcd, options.seconds))
     }
     yield* Table.progress("")
     const a = medians(theirs)
