@@ -34,8 +34,9 @@ export interface ConsumerOptions {
 
 /**
  * Handles one event. `index` is the log index of the command, which several events can share. A
- * consumer also passes the event's `id`. To read it, give your function's second parameter the type
- * `{ id: string }`, or write the function inside the call of `layerConsumer`.
+ * consumer also passes the event's `id`, which this type lacks. To read the `id`, write your
+ * function inside the call of `layerConsumer`. Or declare it without this type, and give its second
+ * parameter the type `{ id: string }`.
  *
  * @category models
  * @since 0.6.0
