@@ -59,6 +59,10 @@ describe("programs on a simulated cluster", () => {
     assertHeld(Programs.hunt([246_491_067], { features: ["deliveries"], shrink: false }))
   })
 
+  it("go on when a single server founds a cluster without a backup", { tags: "long/seeds" }, () => {
+    assertHeld(Programs.hunt([122_742_195], { shrink: false }))
+  })
+
   it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {
     assertHeld(Programs.hunt([76], { features: ["locks"], keepsMembers: true, shrink: false }))
   })

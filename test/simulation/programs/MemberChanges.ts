@@ -30,6 +30,8 @@ interface Parts {
 export class MemberChanges {
   readonly #parts: Parts
   readonly #cluster: number
+  /** The servers that were started with an empty disk, to join the cluster. */
+  readonly #emptied = new Set<NodeId>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -70,6 +72,7 @@ export class MemberChanges {
   }
 
   #empty(id: NodeId): Effect.Effect<void> {
+    this.#emptied.add(id)
     return this.#act(`${id} starts with an empty disk`, this.#parts.servers.startEmpty(id))
   }
 
@@ -140,8 +143,9 @@ export class MemberChanges {
     if (fault === "restart") yield* this.#act(`${id} restarts`, Effect.andThen(servers.crash(id), this.#startAll))
     yield* Effect.sleep(draws.between(1, 5000))
     const status = yield* this.#status(id)
-    // The operator removes nobody meanwhile, so the other servers still vote.
-    if (status?.role === "Leader" && status.configuration.voters.length === 1) {
+    // The operator removes nobody meanwhile, so the other servers still vote. The only founder of a
+    // cluster without a backup also begins with an empty log, but it rightly leads alone.
+    if (this.#emptied.has(id) && status?.role === "Leader" && status.configuration.voters.length === 1) {
       stage.fail("an empty server has no former rights", `${id} leads alone, after an old snapshot`)
     }
     network?.heal()
