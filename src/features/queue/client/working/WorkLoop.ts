@@ -108,7 +108,11 @@ export interface DurableJob extends JobWithSteps {
    * Each clean-up has 30 seconds, or 5 while the worker stops.
    */
   readonly defer: <R>(cleanUp: Effect.Effect<unknown, unknown, R>) => Effect.Effect<void, never, R>
-  /** Waits until the job has ended, even if another worker finishes it. */
+  /**
+   * Waits until the job has ended, even if another worker finishes it.
+   *
+   * @internal
+   */
   readonly untilEnded: () => Effect.Effect<void>
 }
 
