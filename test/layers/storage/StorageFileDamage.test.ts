@@ -141,8 +141,8 @@ describe("StorageFile, with damage to durable data", () => {
         const starts = recordsOf(fileOf(image))
         const end = starts.at(-1) ?? 0
         assert.strictEqual(starts.length, 3)
-        // A closing begins with the file's random mark. If the flipped bit produced the mark's first
-        // byte there, recovery would see a torn closing, and report a missing next file instead.
+        // A closing begins with the file's random mark. If the flipped bit produced the mark's
+        // first byte there, recovery would see a torn closing, and report a missing next file.
         const bit = fileOf(image).readUInt8(28) === 0x80 ? 0x40 : 0x80
         for (let at = 0; at < end; at++) {
           const flipped = changed(image, firstFile, (bytes) => void bytes.writeUInt8(bytes.readUInt8(at) ^ bit, at))
