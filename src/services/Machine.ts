@@ -31,6 +31,7 @@ import type { TakesHandlers } from "./procedures/HandlerMistakes.ts"
 import { type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
 import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
+import { overRpc } from "./procedures/OverRpc.ts"
 import * as Procedures from "./procedures/Procedures.ts"
 import type { AnyReply, AnyRequest, Procedure, Reply, Request } from "./procedures/Procedures.ts"
 import { layerNode, RaftClient } from "./RaftClient.ts"
@@ -250,7 +251,7 @@ const sharedOf = (name: string, options: UntypedOptions): Shared & { readonly co
     version,
     client,
     convertedAt,
-    ...Clients.overRpc(name, [...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
+    ...overRpc(name, [...commands.map((one) => Procedures.marked(one, convertedAt)), ...queries], client),
     "~versions": {
       chain: {},
       // Copy the lists, because a program may later add procedures to the same arrays, to define

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../../layers/http/RequestBody.ts"
+import { exceeds } from "../../support/Nesting.ts"
 import * as Conditions from "./Conditions.ts"
 import * as Errors from "./Errors.ts"
 import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"
@@ -26,20 +27,6 @@ export const read = Effect.fnUntraced(function*<A>(
   return yield* decode(schema, parsed.value)
 })
 
-/** Returns true if decoding the value would take too long, or need too deep a stack. */
-const isExcessive = (value: unknown): boolean => {
-  const open = [{ value, depth: 0 }]
-  let count = 0
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    if (typeof next.value !== "object" || next.value === null) continue
-    const inside: ReadonlyArray<unknown> = Object.values(next.value)
-    count += inside.length
-    if (count > jsonValuesMax || next.depth > jsonDepthMax) return true
-    for (const value of inside) open.push({ value, depth: next.depth + 1 })
-  }
-  return false
-}
-
 /**
  * Reads a body that may be large, such as a transaction with its values. `items` names the body's
  * contents in the error for a body that has too many of them.
@@ -61,7 +48,7 @@ export const readLong = Effect.fnUntraced(function*<A>(
   }
   const parsed = RequestBody.parseJson(body.bytes, { hasExactNumbers: true })
   if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
-  if (isExcessive(parsed.value)) {
+  if (exceeds(parsed.value, { valuesMax: jsonValuesMax, depthMax: jsonDepthMax })) {
     return yield* new Errors.BadRequest({ message: `body: has too many ${items}, or nests them too deeply` })
   }
   return yield* decode(schema, parsed.value)

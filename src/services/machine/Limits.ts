@@ -42,5 +42,18 @@ export const payloadDigitsMax = 1000
  */
 export const requestDigitsMax = 5000
 
+/**
+ * The deepest nesting of a new command or query (`DeepValues.ts`). Encoding a value overflows
+ * Node's default stack at about twice this depth.
+ */
+export const requestDepthMax = 1000
+
+/**
+ * The most values in a payload that `layerRpc` passes on, because each takes a few microseconds of
+ * a server's only thread. It is higher than the limit of the JSON route, because apps already send
+ * large lists by RPC. No payload with 1 MiB of JSON has more.
+ */
+export const rpcValuesMax = 1 << 19
+
 /** The most bytes of an initial state, which goes into the log command that creates the machine. */
 export const initialBytesMax = 1 << 20

@@ -1,9 +1,5 @@
 /** Builds the client of a `Machine`, which has one method for each procedure. */
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Layer from "effect/Layer"
-import type * as Rpc from "effect/rpc/Rpc"
-import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
@@ -11,7 +7,7 @@ import { anywhere } from "../client/NearbyReads.ts"
 import * as FilledFields from "../machine/keys/FilledFields.ts"
 import type { Access, Emitted, EventOptions, Positioned, ReadOptions, Subscriptions } from "../StateMachine.ts"
 import { IsInHandler } from "./HandlerCommands.ts"
-import { MachineError, type Original, wrap } from "./MachineError.ts"
+import { type MachineError, type Original, wrap } from "./MachineError.ts"
 import { constructorOf } from "./Payloads.ts"
 import type { AnyReply, AnyRequest, Procedure } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
@@ -86,7 +82,7 @@ const outcomesOf = ({ errorSchema }: Procedure): Outcomes => {
  * A marker that is passed along with a payload that `RpcServer` has received. The sender has
  * already filled in its defaults, so this client must not fill in any more.
  */
-const received = Symbol.for("titan/Machine/received")
+export const received: symbol = Symbol.for("titan/Machine/received")
 
 const methods = <A>(
   procedures: ReadonlyArray<Procedure>,
@@ -107,7 +103,7 @@ const methods = <A>(
     return [_tag, constructing]
   }))
 
-type Call = Effect.Effect<unknown, unknown>
+export type Call = Effect.Effect<unknown, unknown>
 
 /**
  * Sends a command. A machine refuses commands with `DiskFull` while too many events wait for one of
@@ -148,55 +144,3 @@ export const make = <C extends Procedure, Q extends Procedure, E>(
       Stream.mapError(events(options), wrap),
     position: Effect.mapError(position, wrap)
   }) as Client<C, Q, E>
-
-interface OverRpc<R> {
-  readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<Procedure, typeof MachineError>>
-  readonly layerRpc: Layer.Layer<never, never, R>
-}
-
-interface Owner {
-  readonly name: string
-  readonly client: Context.Key<unknown, object>
-}
-
-/**
- * Annotates a procedure with its machine. Effect finds an RPC handler by the tag alone. If two
- * machines have a procedure of the same name, one handler gets the calls of both, and needs this
- * annotation to pass each to the right machine.
- */
-const Owner = Context.Service<Owner>("titan/MachineOfRpc")
-
-const handlerOf =
-  (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
-    const call = (client: object): Call => Reflect.get(client, tag)(payload, undefined, received)
-    const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
-    if (owner === undefined || owner.client.key === self.client.key) return call(own)
-    return Effect.contextWith((context: Context.Context<never>) => {
-      // Use the client of the procedure's own machine. If the context has none, and the procedure
-      // belongs to another version of this handler's machine, use this handler's client.
-      const client = Context.getOrUndefined(context, owner.client) ?? (owner.name === self.name ? own : undefined)
-      if (client !== undefined) return call(client)
-      const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`
-      return Effect.die(new Error(`not applied: ${problem}; give its RpcServer only the layerRpc of ${owner.name}`))
-    })
-  }
-
-/** Returns the procedures as a group, with handlers that pass each call to `client`. */
-export const overRpc = <R>(
-  name: string,
-  procedures: ReadonlyArray<Procedure>,
-  client: Context.Key<R, object>
-): OverRpc<R> => {
-  const self: Owner = { name, client }
-  // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
-  // `Procedures.problem` has checked that each procedure has them.
-  const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
-  const group = RpcGroup.make(
-    ...rpcs.map((rpc) => rpc.setError(Schema.Union([rpc.errorSchema, MachineError])).annotate(Owner, self))
-  )
-  const handlers = Effect.map(
-    client,
-    (own) => Object.fromEntries(rpcs.map(({ _tag }) => [_tag, handlerOf(_tag, self, own)]))
-  )
-  return { protocol: group as never, layerRpc: group.toLayer(handlers as never) as Layer.Layer<never, never, R> }
-}

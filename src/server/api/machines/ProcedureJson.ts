@@ -7,6 +7,8 @@ import * as SchemaAST from "effect/SchemaAST"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import * as LongNumbers from "../../../services/machine/encoding/LongNumbers.ts"
 import * as FilledFields from "../../../services/machine/keys/FilledFields.ts"
+import { payloadDigitsMax } from "../../../services/machine/Limits.ts"
+import { strictCodec } from "../../../services/procedures/PayloadChecks.ts"
 import { constructorOf } from "../../../services/procedures/Payloads.ts"
 import {
   type AnyReply,
@@ -22,7 +24,6 @@ import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { failureStatus, type ProcedureDescription } from "../MachinesApi.ts"
 import { bad } from "../RequestOptions.ts"
-import { numberProblem, strictCodec } from "./PayloadChecks.ts"
 
 type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -85,6 +86,18 @@ const statusOf = ({ ast }: AnySchema, error: unknown): number => {
   const status = Number(annotatedStatus(ast, error))
   return status >= 400 && status < 600 ? status : failureStatus
 }
+
+/**
+ * Matches a run of too many digits. The lookbehind lets a match start only at the first digit of a
+ * run, which keeps the search linear.
+ */
+const longNumber = new RegExp(`(?<!\\d)\\d{${payloadDigitsMax + 1}}`)
+
+/**
+ * Refuses long numbers while they are still text, since parsing millions of digits takes seconds.
+ */
+const numberProblem = (json: object): string | undefined =>
+  longNumber.test(JSON.stringify(json)) ? `body: ${LongNumbers.problemOf(payloadDigitsMax)}` : undefined
 
 const decoderOf = (procedure: Procedure, payload: AnySchema | undefined): ProcedureJson["decode"] => {
   const { _tag } = procedure

@@ -303,6 +303,10 @@ export const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   return [...seen]
 }
 
+/** Returns a copy of a schema's node with other properties. */
+export const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
+  Object.assign(Object.create(Object.getPrototypeOf(ast)), ast, changes)
+
 const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> =>
   allParts(root).filter(({ _tag }) => _tag !== "Suspend").flatMap((ast) =>
     listChecks(ast).concat(ast.encoding === undefined ? [] : `conversion to ${findRepresentation(ast)?.id ?? ast._tag}`)

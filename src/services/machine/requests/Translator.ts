@@ -183,9 +183,9 @@ export class Translator {
       ? undefined
       : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
-    // If the command contains a number with too many digits, replace the command with unreadable
-    // bytes. The check of the client's role decodes even a refused command, and decoding that
-    // number would stall the server.
+    // If the command has a number with too many digits, or is nested too deeply, replace it with
+    // unreadable bytes. The check of the client's role decodes even a refused command, and decoding
+    // this one would stall the server or overflow its stack.
     const command = tooLong === undefined ? sent : voided
     const offer = this.#offer("command", running, reader)
     if (client !== undefined && !Envelope.hasFingerprint(head, offer.fingerprint)) {

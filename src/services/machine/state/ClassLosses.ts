@@ -5,8 +5,8 @@
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
+import { changed } from "../encoding/SchemaLayout.ts"
 import { type Convert, noteLoss } from "./Conversion.ts"
-import { changed } from "./SchemaCompiler.ts"
 
 /**
  * Lists the private fields of a class by searching its source text, since reflection hides them.

@@ -7,7 +7,7 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { propertiesOf } from "../../../support/Properties.ts"
-import { allParts } from "../encoding/SchemaLayout.ts"
+import { allParts, changed } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import * as SortedSchema from "../sorted/SortedSchema.ts"
 import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
@@ -58,7 +58,7 @@ const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
  * snapshot keeps of a valid instance.
  */
 const instance = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
-  const { changed, strict } = SchemaCompiler
+  const { strict } = SchemaCompiler
   const encoding = ast.encoding?.map(({ transformation }) => new SchemaAST.Link(SchemaAST.unknown, transformation))
   const construct = atOnce(strict.Reading, changed(SchemaAST.unknown, { encoding }))
   const recognize = atOnce(strict.Reading, changed(ast, { encoding: undefined, checks: undefined }))

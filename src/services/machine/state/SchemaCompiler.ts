@@ -5,7 +5,7 @@
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { findLink, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
+import { changed, findLink, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import {
   absent,
@@ -25,9 +25,6 @@ import * as OwnTrees from "./OwnTrees.ts"
 import { struct } from "./Structs.ts"
 import { Box, jsonType } from "./Tree.ts"
 import { isJson, union } from "./Unions.ts"
-
-export const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
-  Object.assign(Object.create(Object.getPrototypeOf(ast)), ast, changes)
 
 const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
   const head = ast.elements.map(compiler.of)

@@ -5,13 +5,26 @@ import * as Schema from "effect/Schema"
 import * as SchemaGetter from "effect/SchemaGetter"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
+import * as Machine from "../../../../src/services/Machine.ts"
 
-/** Returns the message of the refusal, or "taken". */
-const verdictOn = (schema: Schema.Codec<unknown, unknown>, value: unknown): Effect.Effect<string> =>
+/** Returns the message of the route's refusal, or "taken". */
+const routeVerdictOn = (schema: Schema.Codec<unknown, unknown>, value: unknown): Effect.Effect<string> =>
   Effect.match(ProcedureJson.make(Rpc.make("Put", { payload: { value: schema } })).decode({ value }), {
     onSuccess: () => "taken",
     onFailure: ({ message }) => message
   })
+
+/** Like `routeVerdictOn`, and asserts that an `RpcServer` with JSON takes the same values. */
+const verdictOn = (schema: Schema.Codec<unknown, unknown>, value: unknown): Effect.Effect<string> =>
+  Effect.tap(routeVerdictOn(schema, value), (verdict) =>
+    Effect.sync(() => {
+      const commands = [Rpc.make("Put", { payload: { value: schema } })]
+      const put = Machine.contract("any", { commands, queries: [Rpc.make("Get")] }).protocol.requests.get("Put")
+      const overRpc = Schema.decodeUnknownResult(Schema.toCodecJson<Schema.Codec<unknown>>(Object(put).payloadSchema))({
+        value
+      })
+      assert.strictEqual(overRpc._tag === "Success", verdict === "taken", `by RPC: ${JSON.stringify(value)}`)
+    }))
 
 it.effect("a payload can't have a number whose encoding would stall the server", () =>
   Effect.gen(function*() {
@@ -24,7 +37,7 @@ it.effect("a payload can't have a number whose encoding would stall the server",
     ]
     for (const [schema, jsonOf] of cases) {
       assert.strictEqual(yield* verdictOn(schema, jsonOf("9".repeat(1000))), "taken")
-      assert.include(yield* verdictOn(schema, jsonOf("9".repeat(1001))), "more than 1000 digits")
+      assert.include(yield* routeVerdictOn(schema, jsonOf("9".repeat(1001))), "more than 1000 digits")
     }
     assert.strictEqual(yield* verdictOn(Schema.String, "9".repeat(1001)), "taken")
   }))
@@ -154,6 +167,14 @@ it.effect("keys that a schema reads as the same one don't merge", () =>
     for (const [schema, jsonOf] of cases) {
       assert.strictEqual(yield* verdictOn(schema, jsonOf(" b")), "taken")
       assert.strictEqual(yield* verdictOn(schema, jsonOf(" a")), "value: has a key twice")
+    }
+  }))
+
+it.effect("an entry whose key doesn't fit is not dropped", () =>
+  Effect.gen(function*() {
+    for (const key of [Schema.String.check(Schema.isPattern(/^x/)), Schema.TemplateLiteral(["x", Schema.String])]) {
+      assert.strictEqual(yield* verdictOn(Schema.Record(key, Schema.Int), { x1: 1 }), "taken")
+      assert.notStrictEqual(yield* verdictOn(Schema.Record(key, Schema.Int), { x1: 1, y: 2 }), "taken")
     }
   }))
 

@@ -1,32 +1,21 @@
 /**
- * Refuses JSON payloads of procedure calls that the procedure's schema would accept, but that would
- * stall the server or be misread.
+ * Refuses JSON payloads that a procedure's schema would accept, but misread. The JSON route and a
+ * machine's `protocol` share these checks.
  */
-import * as HashSet from "effect/HashSet"
+import * as Arr from "effect/Array"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { problemOf } from "../../../services/machine/encoding/LongNumbers.ts"
-import { allParts, findRepresentation } from "../../../services/machine/encoding/SchemaLayout.ts"
-import { payloadDigitsMax } from "../../../services/machine/Limits.ts"
-import { changed } from "../../../services/machine/state/SchemaCompiler.ts"
-import * as JsonText from "../../../services/text/JsonText.ts"
+import { allParts, changed, findRepresentation } from "../machine/encoding/SchemaLayout.ts"
+import { listName } from "../machine/keys/FilledFields.ts"
+import * as JsonText from "../text/JsonText.ts"
 
 type AnySchema = Schema.Codec<unknown, unknown>
 type Checks = ReadonlyArray<SchemaAST.Check<never>>
 
-/**
- * Matches a run of too many digits. The lookbehind lets a match start only at the first digit of a
- * run, which keeps the search linear.
- */
-const longNumber = new RegExp(`(?<!\\d)\\d{${payloadDigitsMax + 1}}`)
-
-/**
- * Refuses long numbers while they are still text, since parsing millions of digits takes seconds.
- */
-export const numberProblem = (json: object): string | undefined =>
-  longNumber.test(JSON.stringify(json)) ? `body: ${problemOf(payloadDigitsMax)}` : undefined
+const quoted = (name: string): string => JSON.stringify(name.slice(0, 100))
 
 const isoDate =
   /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)(?:\[.+\])?)?$/i
@@ -67,23 +56,32 @@ const exactJson = Schema.makeFilter((text: string) =>
   Result.isSuccess(Result.try(() => JSON.parse(text))) ? JsonText.lossIn(text, { hasExactNumbers: true }) : undefined
 )
 
-const repetitionIn = (keys: ReadonlyArray<unknown>): string | undefined =>
-  HashSet.size(HashSet.fromIterable(keys)) === keys.length ? undefined : "has a key twice"
+/** A `HashMap` compares its keys by their content, but JavaScript's `Map` by their identity. */
+const repetitionIn = (keys: ReadonlyArray<unknown>, isByContent: boolean = false): string | undefined =>
+  (isByContent ? Arr.dedupe(keys).length : new Set(keys).size) === keys.length
+    ? undefined
+    : "has a key twice"
 
 /**
  * Refuses a map with a repeated key, of which one entry would be lost. It compares the decoded
  * keys, because a schema may read `"a"` and `" a"` alike.
  */
-const mapCheck = (key: SchemaAST.AST): SchemaAST.Check<ReadonlyArray<readonly [unknown, unknown]>> => {
+const mapCheck = (
+  key: SchemaAST.AST,
+  isByContent: boolean
+): SchemaAST.Check<ReadonlyArray<readonly [unknown, unknown]>> => {
   const decode = Schema.decodeUnknownOption(Schema.make<AnySchema>(key))
-  return Schema.makeFilter((entries) => repetitionIn(entries.flatMap(([one]) => Option.toArray(decode(one)))))
+  return Schema.makeFilter((entries) =>
+    repetitionIn(entries.flatMap(([one]) => Option.toArray(decode(one))), isByContent)
+  )
 }
 
 /**
  * Refuses a record in which two keys decode to the same key, as the number keys `"1"` and `"01"`
- * do. Also refuses a number key that parsing would round.
+ * do. Also refuses a number key that parsing would round. If the record `hasOnlyTheseKeys`, it
+ * refuses a key that doesn't fit, whose entry `RpcServer` would drop.
  */
-const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
+const recordCheck = (key: SchemaAST.AST, hasOnlyTheseKeys: boolean): SchemaAST.Check<object> => {
   const record = Schema.make<Schema.Codec<object>>(
     new SchemaAST.Objects([], [new SchemaAST.IndexSignature(key, Schema.Null.ast)])
   )
@@ -92,6 +90,7 @@ const recordCheck = (key: SchemaAST.AST): SchemaAST.Check<object> => {
     const names: Array<string> = []
     for (const given of Object.keys(all)) {
       const read = Object.keys(Option.getOrElse(decode({ [given]: null }), () => ({})))
+      if (read.length === 0 && hasOnlyTheseKeys) return `can't have the key ${quoted(given)}`
       const rounding = read[0] === String(Number(given)) ? roundingOf(given) : undefined
       if (rounding !== undefined) return rounding
       names.push(...read)
@@ -116,7 +115,7 @@ const ruleOf = (ast: SchemaAST.AST, { to, transformation }: SchemaAST.Link): Rul
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ast._tag
   const key = ast._tag === "Declaration" && /^(Hash|Readonly)Map$/.test(type) ? ast.typeParameters[0] : undefined
   if (key !== undefined && to._tag === "Arrays" && to.rest[0]?._tag === "Arrays") {
-    return { checks: [mapCheck(key)] }
+    return { checks: [mapCheck(key, type === "HashMap")] }
   }
   if (to._tag !== "String") return undefined
   if (to.annotations?.expected === Schema.toEncoded(Schema.fromJsonString(Schema.Unknown)).ast.annotations?.expected) {
@@ -179,24 +178,61 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
   }
 }
 
+/** Gets the quoted name of a field that a caller has sent, and that the schema lacks. */
+type OnUnknown = (field: string) => void
+
 /**
- * Returns the properties to set on `ast` so that `recordCheck` runs before a record is decoded. An
- * ordinary check runs after decoding, when keys such as `"1"` and `"01"` have already merged into
- * one.
+ * Returns a check that refuses nothing, and only reports an unknown field. It skips `null`, which
+ * `RpcClient` sends for an optional field that is `undefined`.
  */
-const recordChecks = (ast: SchemaAST.AST): object => {
+const unknownFieldCheck = (ast: SchemaAST.Objects, onUnknown: OnUnknown): SchemaAST.Check<object> => {
+  const known = new Set([listName, ...ast.propertySignatures.map(({ name }) => name)])
+  return Schema.makeFilter((all) => {
+    const unknown = Object.keys(all).find((name) => !known.has(name) && Predicate.isNotNullish(Reflect.get(all, name)))
+    if (unknown !== undefined) onUnknown(quoted(unknown))
+    return undefined
+  })
+}
+
+/**
+ * Returns the properties to set on `ast` so that the checks of keys get an object as it was sent.
+ * An ordinary check gets the decoded object, in which keys such as `"1"` and `"01"` have already
+ * merged into one.
+ */
+const keyChecks = (ast: SchemaAST.AST, onUnknown: OnUnknown | undefined): object => {
   if (ast._tag !== "Objects") return {}
-  const checks = ast.indexSignatures.flatMap(({ parameter }) =>
-    allParts(parameter).some(({ _tag, encoding }) => _tag === "Number" || encoding) ? [recordCheck(parameter)] : []
+  const { indexSignatures, propertySignatures } = ast
+  const checks = indexSignatures.flatMap(({ parameter }) =>
+    allParts(parameter).some(({ _tag, checks, encoding }) => _tag !== "String" || checks || encoding)
+      ? [recordCheck(parameter, indexSignatures.length === 1 && propertySignatures.length === 0)]
+      : []
   )
+  const isStruct = indexSignatures.length === 0 && propertySignatures.length > 0 && ast.encoding === undefined
+  if (isStruct && onUnknown !== undefined) checks.push(unknownFieldCheck(ast, onUnknown))
   return checks.length === 0 ? {} : { encodingChecks: [...ast.encodingChecks ?? [], ...checks] }
 }
 
 /**
- * Returns the JSON codec of a schema, with a check wherever a conversion would silently change a
- * value. The checks apply only to requests, never to commands that are read from the log.
+ * Returns the properties to set on a declared type, such as `BigDecimal`, so that the conversion
+ * which Effect later derives for JSON has its checks.
  */
-export const strictCodec = (schema: AnySchema): AnySchema => {
+const derivedChecks = (ast: SchemaAST.AST): object => {
+  if (ast._tag !== "Declaration" || ast.encoding !== undefined) return {}
+  const name = ast.annotations?.toCodecJson === undefined ? "toCodec" : "toCodecJson"
+  const derive = ast.annotations?.[name]
+  if (typeof derive !== "function") return {}
+  const checked = (typeParameters: unknown): SchemaAST.Link | undefined => {
+    const link: SchemaAST.Link | undefined = derive(typeParameters)
+    return link && new SchemaAST.Link(withRule(link.to, ruleOf(ast, link)), link.transformation)
+  }
+  return { annotations: { ...ast.annotations, [name]: checked } }
+}
+
+/**
+ * Adds a check wherever a conversion would silently change a value. The checks apply only to
+ * requests, never to commands that are read from the log.
+ */
+const withChecks = (root: SchemaAST.AST, onUnknown?: OnUnknown): SchemaAST.AST => {
   const known = new Map<SchemaAST.AST, SchemaAST.AST>()
   const strict = (ast: SchemaAST.AST): SchemaAST.AST => {
     const found = known.get(ast)
@@ -204,9 +240,26 @@ export const strictCodec = (schema: AnySchema): AnySchema => {
     const encoding = ast.encoding?.map((link, i) =>
       new SchemaAST.Link(withRule(strict(link.to), i === 0 ? ruleOf(ast, link) : undefined), link.transformation)
     )
-    const made = changed(ast, { ...mappedParts(ast, strict), ...recordChecks(ast), encoding })
+    const mapped = changed(ast, { ...mappedParts(ast, strict), encoding })
+    const made = changed(mapped, { ...keyChecks(mapped, onUnknown), ...derivedChecks(ast) })
     known.set(ast, made)
     return made
   }
-  return Schema.make<AnySchema>(strict(Schema.toCodecJson(schema).ast))
+  return strict(root)
+}
+
+/** Returns the JSON codec of a schema, with the checks. */
+export const strictCodec = (schema: AnySchema): AnySchema =>
+  Schema.make<AnySchema>(withChecks(Schema.toCodecJson(schema).ast))
+
+/**
+ * Returns a payload's schema with the checks, for an `RpcServer`, which chooses the format itself.
+ * The proxy keeps the schema's other members, such as its `fields` and its class, and spares a
+ * program without RPC the work of adding the checks.
+ */
+export const strictPayload = <S extends Schema.Top>(schema: S, onUnknown: OnUnknown): S => {
+  let ast: SchemaAST.AST | undefined
+  return new Proxy(schema, {
+    get: (target, name) => name === "ast" ? ast ??= withChecks(target.ast, onUnknown) : Reflect.get(target, name)
+  })
 }

@@ -1,0 +1,57 @@
+/**
+ * Finds requests that are nested so deeply that they could overflow a server's stack. The depth at
+ * which that happens depends on the server, so one server could apply a command that fails on
+ * another. Only new requests are checked, never the commands of a log.
+ */
+import * as Result from "effect/Result"
+import type * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import { exceeds } from "../../../support/Nesting.ts"
+import { requestDepthMax } from "../Limits.ts"
+import type { Limit } from "./LongNumbers.ts"
+import { isLocal } from "./Reply.ts"
+import { allParts, findRepresentation } from "./SchemaLayout.ts"
+import type { Codec } from "./ValueCodec.ts"
+
+const hasAnyDepth = (ast: SchemaAST.AST): boolean =>
+  /^(Any|ObjectKeyword|Suspend|Unknown)$/.test(ast._tag)
+  || /^effect\/schema\/(Defect|Json|MutableJson)$/.test(findRepresentation(ast)?.id ?? "")
+
+/**
+ * SchemaBinary limits its own structures to about half of `requestDepthMax`, so the other levels
+ * must come from JSON text inside them. Such text has an opening bracket for each level.
+ */
+const mayBeDeep = (bytes: Uint8Array): boolean => {
+  let brackets = 0
+  for (const bracket of [0x5b, 0x7b]) {
+    for (let at = bytes.indexOf(bracket); at !== -1; at = bytes.indexOf(bracket, at + 1)) {
+      if (++brackets > requestDepthMax / 4) return true
+    }
+  }
+  return false
+}
+
+const problem = `is nested more than ${requestDepthMax} levels deep; send a flatter value, or send it as text`
+
+/**
+ * Adds the check of depth to the other `limit` of a schema, if its values can have any depth. Only
+ * servers check it, because a client's overflow does no harm: it fails that one call.
+ */
+export const addTo = <T>(
+  limit: Limit | undefined,
+  schema: Schema.Codec<T, unknown>,
+  decode: Codec<T>["decode"]
+): Limit | undefined => {
+  if (!allParts(schema.ast).some(hasAnyDepth)) return limit
+  const isDeep = (bytes: Uint8Array): boolean =>
+    Result.match(Result.try(() => decode(bytes)), {
+      onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
+      // Other failures pass here, because the ordinary check of the schema refuses those bytes.
+      onFailure: isLocal
+    })
+  return {
+    ofValue: limit?.ofValue ?? (() => undefined),
+    // Check the numbers first, because decoding a long one would stall the server.
+    ofBytes: (bytes) => limit?.ofBytes(bytes) ?? (mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined)
+  }
+}

@@ -1,0 +1,99 @@
+/** Builds a machine's `protocol`, and the handlers that pass its calls to the machine's client. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import type * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
+import * as Schema from "effect/Schema"
+import { exceeds } from "../../support/Nesting.ts"
+import { rpcValuesMax } from "../machine/Limits.ts"
+import { type Call, received } from "./Client.ts"
+import { MachineError } from "./MachineError.ts"
+import { strictPayload } from "./PayloadChecks.ts"
+import type { Procedure } from "./Procedures.ts"
+
+/**
+ * Warns once for each procedure that `RpcServer` has dropped an unknown field. A refusal would stop
+ * apps whose callers send further fields on purpose.
+ */
+class DroppedFields {
+  readonly #seen = new Set<string>()
+  readonly #waiting: Array<string> = []
+
+  note(procedure: string, field: string): void {
+    if (this.#seen.has(procedure)) return
+    this.#seen.add(procedure)
+    this.#waiting.push(
+      `RpcServer has dropped the field ${field} from a call of ${procedure}, because this program's schema lacks it. `
+        + "If a newer page sends it, publish that page only once every server has the new release. To refuse such "
+        + "calls, serve protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: \"error\" })"
+    )
+  }
+
+  /** Logs the waiting warnings before `call`. A schema's check finds them, but has no logger. */
+  warnBefore(call: Call): Call {
+    if (this.#waiting.length === 0) return call
+    return Effect.andThen(Effect.forEach(this.#waiting.splice(0), (text) => Effect.logWarning(text)), call)
+  }
+}
+
+interface OverRpc<R> {
+  readonly protocol: RpcGroup.RpcGroup<Rpc.AddError<Procedure, typeof MachineError>>
+  readonly layerRpc: Layer.Layer<never, never, R>
+}
+
+interface Owner {
+  readonly name: string
+  readonly client: Context.Key<unknown, object>
+  readonly dropped: DroppedFields
+}
+
+/**
+ * Annotates a procedure with its machine. Effect finds an RPC handler by the tag alone. If two
+ * machines have a procedure of the same name, one handler gets the calls of both, and needs this
+ * annotation to pass each to the right machine.
+ */
+const Owner = Context.Service<Owner>("titan/MachineOfRpc")
+
+const handlerOf =
+  (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
+    if (exceeds(payload, { valuesMax: rpcValuesMax })) {
+      return Effect.fail(new MachineError({ reason: "TooLarge", outcome: "not-applied" }))
+    }
+    const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
+    const call = (client: object): Call =>
+      (owner ?? self).dropped.warnBefore(Reflect.get(client, tag)(payload, undefined, received))
+    if (owner === undefined || owner.client.key === self.client.key) return call(own)
+    return Effect.contextWith((context: Context.Context<never>) => {
+      // Use the client of the procedure's own machine. If the context has none, and the procedure
+      // belongs to another version of this handler's machine, use this handler's client.
+      const client = Context.getOrUndefined(context, owner.client) ?? (owner.name === self.name ? own : undefined)
+      if (client !== undefined) return call(client)
+      const problem = `${tag} of the machine ${owner.name} has reached the handlers of ${self.name}`
+      return Effect.die(new Error(`not applied: ${problem}; give its RpcServer only the layerRpc of ${owner.name}`))
+    })
+  }
+
+/** Returns the procedures as a group, with handlers that pass each call to `client`. */
+export const overRpc = <R>(
+  name: string,
+  procedures: ReadonlyArray<Procedure>,
+  client: Context.Key<R, object>
+): OverRpc<R> => {
+  const self: Owner = { name, client, dropped: new DroppedFields() }
+  // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
+  // `Procedures.problem` has checked that each procedure has them.
+  const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
+  const group = RpcGroup.make(
+    ...rpcs.map((rpc) =>
+      rpc.setPayload(strictPayload(rpc.payloadSchema, (field) => self.dropped.note(rpc._tag, field)))
+        .setError(Schema.Union([rpc.errorSchema, MachineError]))
+        .annotate(Owner, self)
+    )
+  )
+  const handlers = Effect.map(
+    client,
+    (own) => Object.fromEntries(rpcs.map(({ _tag }) => [_tag, handlerOf(_tag, self, own)]))
+  )
+  return { protocol: group as never, layerRpc: group.toLayer(handlers as never) as Layer.Layer<never, never, R> }
+}
