@@ -18,8 +18,9 @@ import * as LocalNodes from "./client/LocalNodes.ts"
 import { layerPer } from "./composition/LayerPerService.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
-import { chainOf, type ConversionsArgument } from "./machine/typed/Definition.ts"
+import { chainOf, type ConversionsArgument, definitionsOf } from "./machine/typed/Definition.ts"
 import { accessTo } from "./machine/typed/TypedAccess.ts"
+import { ExpectedMachine } from "./node/ExpectedMachine.ts"
 import type { RaftNode } from "./node/NodeService.ts"
 import type * as Durations from "./options/Durations.ts"
 import * as KnownOptions from "./options/KnownOptions.ts"
@@ -554,7 +555,7 @@ export const serve = <M extends AnyImplementation, A, E, R>(
 
 /**
  * Refuses a node layer that already has a `StateMachine`, because the node would run that one and
- * ignore the implementation given to `serveAlone`.
+ * ignore the implementation given to `serveAlone`. Without types, `ExpectedMachine.ts` refuses it.
  */
 type WithoutMachine<R> = StateMachine.StateMachine extends R ? unknown
   : "This node already has a StateMachine. Pass RaftNode.layer(options) without providing one"
@@ -588,9 +589,15 @@ export const serveAlone = <Id, S, C extends Procedure, Q extends Procedure, Even
   node: Layer.Layer<A | RaftNode, E, R> & WithoutMachine<R>
 ): Layer.Layer<A | Id | RaftClient | RaftNode, E, Exclude<R, StateMachine.StateMachine> | Storage> => {
   if (!("definition" in propertiesOf(implementation))) throw withoutHandlers("serveAlone")
+  const { name } = implementation.definition
+  const schemas = definitionsOf(implementation)?.at(-1)?.schemas
+  const expected = Layer.effect(
+    ExpectedMachine,
+    Effect.map(Storage, (storage) => schemas && { name, schemas, storage })
+  )
   const served = implementation.definition.layerClient({ alone: true }).pipe(
     Layer.provideMerge(layerNode()),
-    Layer.provideMerge(Layer.provide(node, implementation.layer))
+    Layer.provideMerge(Layer.provide(node, [implementation.layer, expected]))
   )
   // Effect builds each Layer only once per program. Without `fresh`, two calls with the same `node`
   // would both run the first call's machine. `suspend` wraps the fresh layer in an ordinary one, so

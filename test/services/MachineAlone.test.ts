@@ -7,7 +7,8 @@ import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
-import { Configuration, Machine, RaftNode, StorageMemory, TransportMemory } from "../../src/engine.ts"
+import { Configuration, Machine, RaftNode, StateMachine, StorageMemory, TransportMemory } from "../../src/engine.ts"
+import * as KeyValueStore from "../../src/features/KeyValueStore.ts"
 import { whileTimePasses } from "../../src/testing/TestCluster.ts"
 
 const Door = Machine.make("door", {
@@ -23,6 +24,7 @@ const DoorLive = Door.implement({ state: Schema.Int, initial: 0 })({
 
 const ids = ["n1", "n2", "n3"]
 const node = RaftNode.layer({ configuration: Configuration.ofVoters(ids) })
+const single = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) })
 
 describe("serveAlone", () => {
   it.effect("gives each node its own machine, with keys and a consumer", () =>
@@ -55,7 +57,6 @@ describe("serveAlone", () => {
 
   it.effect("builds one node for each storage, even if one graph uses the same Layer for several", () =>
     Effect.gen(function*() {
-      const single = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) })
       const served = Machine.serveAlone(DoorLive, single)
       const clients: Array<typeof Door.client.Service> = []
       const user = () => Layer.effectDiscard(Effect.map(Door.client, (client) => clients.push(client)))
@@ -70,6 +71,59 @@ describe("serveAlone", () => {
       yield* TestClock.adjust("2 seconds")
       const counts = yield* whileTimePasses(Effect.forEach(doors, (door, i) => door.Enter({ name: `guest ${i}` })))
       assert.deepStrictEqual(counts, [1, 1])
+    }))
+
+  /** Serves `DoorLive` on a node that has `machine` already. */
+  const serveOn = (machine: Layer.Layer<StateMachine.StateMachine, never, StateMachine.StateMachine>) =>
+    Machine.serveAlone(DoorLive, Layer.provide(single, machine)).pipe(
+      Layer.provide(TransportMemory.layer({ id: "n1", network: TransportMemory.makeNetwork({ seed: 1 }) })),
+      Layer.provide(StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "door", nodeId: "n1" }) })),
+      Layer.build
+    )
+
+  const wrapper = (wrap: (inner: StateMachine.StateMachine["Service"]) => StateMachine.StateMachine["Service"]) =>
+    Layer.effect(StateMachine.StateMachine, Effect.map(StateMachine.StateMachine, wrap))
+
+  const spreading = wrapper((inner) => ({ ...inner, apply: (commands) => inner.apply(commands) }))
+
+  const Doubling = Door.implement({ state: Schema.Int, initial: 0 })({
+    Enter: (count) => Result.succeed({ state: count + 2, result: count + 2 }),
+    Count: (count) => Result.succeed(count)
+  })
+
+  it.effect.each(
+    [
+      ["other handlers", Doubling.layer],
+      ["a wrapper of other handlers", Layer.provide(spreading, Doubling.layer)],
+      ["the key-value store", KeyValueStore.layer]
+    ] as const
+  )("refuses a node that has %s", ([, machine]) =>
+    Effect.gen(function*() {
+      const error = yield* Effect.flip(serveOn(machine))
+      assert.strictEqual(error._tag, "SettingsError")
+      assert.include(error.message, "serveAlone got the machine door, but its node already has another StateMachine")
+    }))
+
+  it.effect.each(
+    [
+      ["the same machine", DoorLive.layer],
+      ["a wrapper", spreading],
+      ["a wrapper that brings the same machine", Layer.provide(spreading, DoorLive.layer)],
+      [
+        "a wrapper that hides the machine",
+        wrapper((inner) => ({
+          apply: (commands) => inner.apply(commands),
+          query: (query) => Effect.suspend(() => inner.query(query)),
+          snapshot: Effect.suspend(() => inner.snapshot),
+          restore: (content) => inner.restore(content)
+        }))
+      ]
+    ] as const
+  )("accepts a node that has %s", ([, machine]) =>
+    Effect.gen(function*() {
+      const door = Context.get(yield* serveOn(machine), Door.client)
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual(yield* whileTimePasses(door.Count()), 0)
     }))
 
   it("refuses a definition without handlers", () => {

@@ -16,6 +16,7 @@ import { Transport } from "../Transport.ts"
 import * as Applier from "./apply/Applier.ts"
 import * as LevelExchange from "./cluster/LevelExchange.ts"
 import { OwnVerdict } from "./comparisons/OwnVerdict.ts"
+import * as ExpectedMachine from "./ExpectedMachine.ts"
 import { release } from "./loops/Interpreter.ts"
 import * as Persister from "./loops/Persister.ts"
 import * as TurnLoop from "./loops/TurnLoop.ts"
@@ -65,6 +66,7 @@ export const make = Effect.fnUntraced(function*(
   if (given.sendsAs !== undefined && given.sendsAs !== id) yield* differentIds(id, given.sendsAs, options)
   const heap = yield* (yield* HeapSource)(id)
   const unopened = yield* NodeMachine.adopt(yield* StateMachine)
+  yield* ExpectedMachine.check(unopened)
   const applyMonitor = new ApplyMonitor(now, () => unopened.patienceMs?.() ?? 0)
   const verdict = new OwnVerdict(storage.verdictNotes)
   const local = { id, clusterId, options, clock, now, run, storage, hasRoom, heap, applyMonitor, verdict }
