@@ -113,16 +113,15 @@ export const leader = (flags: Client.Flags): Effect.Effect<ServerStatus, Command
 /**
  * Says which refusals of a change are retried.
  *
- * `soon` retries only refusals that usually end within moments.
+ * `soon` retries only refusals that may end within moments. That includes `QuorumLost`, because a
+ * leader that has just been cut off gives that answer while the other voters replace it.
  *
- * `any` also retries `NotCaughtUp`, which lasts until a new server has caught up. It retries
- * `QuorumLost` too, because during such a long wait a voter may stall for an election timeout, and
- * the leader then briefly lacks a quorum.
+ * `any` also retries `NotCaughtUp`, which lasts until a new server has caught up.
  */
 type Patience = "soon" | "any"
 
 const shouldRetry = ({ reason }: ChangeRefused, patience: Patience): boolean =>
-  patience === "any" ? isPassing(reason) || reason === "QuorumLost" : isPassing(reason) && reason !== "NotCaughtUp"
+  reason === "NotCaughtUp" ? patience === "any" : isPassing(reason) || reason === "QuorumLost"
 
 /** Requests a change, and retries until the timeout if it is refused for a temporary reason. */
 const retryChange = (
