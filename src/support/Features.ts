@@ -58,7 +58,7 @@ export const firstLevel = {
   eventPositions: 9,
   /** The log records how a machine computes its idempotency keys (`KeyRecords.ts`). */
   keyRecords: 9,
-  /** If a procedure's result doesn't fit its schema, the reply names that procedure. */
+  /** If a procedure's result or error doesn't fit its schema, the reply names that procedure. */
   namedUnfitResults: 9,
 
   // The key-value store

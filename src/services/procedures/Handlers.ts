@@ -4,6 +4,7 @@ import * as Schema from "effect/Schema"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { propertiesOf } from "../../support/Properties.ts"
 import type { Role } from "../errors/RaftErrors.ts"
+import { explanations } from "../machine/typed/TypedMachine.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
 import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
@@ -92,7 +93,16 @@ type Call = (state: unknown, request: AnyRequest, at?: object) => Result.Result<
 const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
   if (typeof handler !== "function") throw new TypeError(`implement needs the function ${procedure._tag}`)
   const encode = Schema.encodeSync(procedure.errorSchema)
-  const failed = (error: unknown): AnyReply => ({ _tag: failedTag(procedure), error: encode(error) })
+  const undeclared = `the handler ${procedure._tag} failed with an error that its procedure doesn't declare; `
+    + "add it to the schema error of Rpc.make"
+  const failed = (error: unknown): AnyReply => {
+    try {
+      return { _tag: failedTag(procedure), error: encode(error) }
+    } catch (cause) {
+      if (Schema.isSchemaError(cause)) explanations.set(cause, undeclared)
+      throw cause
+    }
+  }
   // Limit stack traces, which make declared errors costly (`ShortTraces.ts`). One frame is enough,
   // because the log shows only the first frame of an exception.
   const handle = procedure.errorSchema.ast._tag === "Never" ? handler : withFrames(1, handler)

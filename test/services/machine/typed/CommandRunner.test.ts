@@ -53,6 +53,41 @@ it.effect("names a query whose result is unfit", () =>
     assert.include(yield* messageOf(reply), "the result of Count doesn't fit its schema success")
   }))
 
+const failing = chainOf(
+  Machine.make("desk", {
+    commands: [Rpc.make("Open")],
+    queries: [Rpc.make("Count", { error: Schema.Int })]
+  }).implement({ state: Schema.Int, initial: 0 })({
+    Open: () => Result.fail("closed" as never),
+    Count: () => Result.fail("closed" as never)
+  })
+)
+
+const undeclared = "the handler Open failed with an error that its procedure doesn't declare; "
+  + "add it to the schema error of Rpc.make: "
+
+it.effect.each([[8, ""], [9, undeclared]] as const)(
+  "reports an undeclared error at level %s",
+  ([level, prefix]) =>
+    Effect.gen(function*() {
+      const { apply, nodeHooks, query } = ChainService.make(failing)
+      const [{ codecs: own }] = failing
+      nodeHooks?.onTitanLevel?.(level, 1)
+      const lines: Array<string> = []
+      const logger = Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])
+      const command = own.command.encode({ _tag: "Open" })
+      const [reply = assert.fail()] = yield* Effect.provide(apply([{ index: 2, term: 1, command }]), logger)
+      assert.strictEqual(
+        yield* messageOf(reply),
+        "not applied: the state machine failed at this command, and its state is unchanged: "
+          + `${prefix}SchemaError(Expected never)`
+      )
+      assert.include(lines.join(), undeclared)
+      const answer = yield* query(own.query.encode({ _tag: "Count" }))
+      assert.include(yield* messageOf(answer), "the handler Count failed with an error that its procedure doesn't")
+    })
+)
+
 it.effect("fails only the request if its result throws when touched, like a leaked draft of Immer", () =>
   Effect.gen(function*() {
     const { proxy, revoke } = Proxy.revocable({ id: 1 }, {})
