@@ -74,3 +74,11 @@ export const start = (options: Partial<KvHttp.Options> & { readonly node?: FakeN
     )
     return { node, url }
   })
+
+/** The body of the response to a write that was not confirmed. */
+export const outcomeUnknown = {
+  _tag: "OutcomeUnknown",
+  message: "the request was not confirmed in time. It may still take effect, even after a read that doesn't show it, "
+    + "so repeat it only if it has an idempotency key, a condition or a unique id, or with the same number in its session",
+  outcome: "unknown"
+} as const

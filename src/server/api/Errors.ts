@@ -119,7 +119,10 @@ export const ReadUnconfirmed = body("ReadUnconfirmed", notApplied)
 export const Stopped = body("Stopped", refused)
 /** This server did not apply its log up to `minIndex` in time, so it did not answer the query. */
 export const Behind = body("Behind", { minIndex: Schema.Int, ...notApplied })
-export const OutcomeUnknown = body("OutcomeUnknown", { outcome: Schema.tag("unknown") })
+export const OutcomeUnknown = body("OutcomeUnknown", {
+  message: Schema.optionalKey(Schema.String),
+  outcome: Schema.tag("unknown")
+})
 /**
  * The request's session has expired, so this request did not execute the command. An earlier
  * attempt with the same sequence number may have executed it.

@@ -131,6 +131,13 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
 }
 
 /**
+ * The message of `OutcomeUnknown` over HTTP. It has no details, because a program's own routes send
+ * it to their clients too.
+ */
+const unconfirmed = "the request was not confirmed in time. It may still take effect, even after a read that doesn't "
+  + `show it, so ${safeRepeat}, or with the same number in its session`
+
+/**
  * The server accepted the command, but its outcome is unknown: it may have been applied, may still
  * be applied, or may never be.
  *
@@ -186,7 +193,7 @@ export class OutcomeUnknown extends Schema.TaggedError<OutcomeUnknown>()("Outcom
     const { _tag, cause, message, outcome } = this
     return Refusal.isRefusal(cause)
       ? Refusal.respond(cause, outcome, message)
-      : ErrorResponse.respond({ _tag, outcome })
+      : ErrorResponse.respond({ _tag, message: unconfirmed, outcome })
   }
 }
 

@@ -32,6 +32,9 @@ export const stillJoining = "is still joining its cluster"
 /** Returns true if a peer's refusal is temporary, because the peer has only just joined. */
 export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
 
+/** Returns true for the body of the 404 with which a server answers a path that it lacks. */
+export const isUnknownRoute = (body: string): boolean => body.includes("\"message\":\"there is no route for ")
+
 /**
  * If the message of an interrupted subscription advises subscribing again, returns the text before
  * that advice, which describes the problem.

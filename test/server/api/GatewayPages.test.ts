@@ -8,7 +8,7 @@ import * as Scope from "effect/Scope"
 import { createServer } from "node:http"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
-import { bytes, json, listen, send } from "../../layers/httpRequests.ts"
+import { bytes, json, listen, outcomeUnknown, send } from "../../layers/httpRequests.ts"
 import * as DashboardServer from "../ui/dashboardServer.ts"
 
 const changing = { "titan-changes": "enabled" }
@@ -67,7 +67,7 @@ describe("the dashboard's requests to the API", () => {
       })
       urls.set("n1", yield* listen(broken))
       const written = yield* put(url)
-      assert.deepStrictEqual([written.status, json(written)], [504, { _tag: "OutcomeUnknown", outcome: "unknown" }])
+      assert.deepStrictEqual([written.status, json(written)], [504, outcomeUnknown])
       assert.strictEqual(asked, 1)
       assert.strictEqual((yield* send(`${url}/ui/v1/kv`)).status, 200)
       assert.strictEqual(asked, 2)

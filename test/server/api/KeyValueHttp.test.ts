@@ -16,7 +16,7 @@ import {
 import type { Contact } from "../../../src/services/Transport.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 
-import { bytes, json, keyPath, send, start } from "../../layers/httpRequests.ts"
+import { bytes, json, keyPath, outcomeUnknown, send, start } from "../../layers/httpRequests.ts"
 
 describe("one key", () => {
   it.live("PUT, GET and DELETE answer as documented", () =>
@@ -253,7 +253,7 @@ describe("a server that cannot serve the request", () => {
     [new Overloaded(), 503, { _tag: "Overloaded", outcome: "not-applied" }],
     [new DiskFull(), 507, { _tag: "DiskFull", outcome: "not-applied", message: new DiskFull().message }],
     [new Stopped(), 503, { _tag: "Stopped", outcome: "not-applied" }],
-    [new OutcomeUnknown(), 504, { _tag: "OutcomeUnknown", outcome: "unknown" }]
+    [new OutcomeUnknown(), 504, outcomeUnknown]
   ]
   for (const [error, status, body] of writes) {
     it.live(`a write that fails with ${error._tag} ${JSON.stringify(error)} is answered ${status}`, () =>

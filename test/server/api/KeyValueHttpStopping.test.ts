@@ -8,13 +8,13 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as FakeNode from "../../layers/fakeNode.ts"
-import { bytes, json, send, start } from "../../layers/httpRequests.ts"
+import { bytes, json, outcomeUnknown, send, start } from "../../layers/httpRequests.ts"
 
 const cases = [
-  ["PUT", "/v1/kv/a", 504, { _tag: "OutcomeUnknown", outcome: "unknown" }],
-  ["DELETE", "/v1/kv/a", 504, { _tag: "OutcomeUnknown", outcome: "unknown" }],
-  ["DELETE", "/v1/members/n1", 504, { _tag: "OutcomeUnknown", outcome: "unknown" }],
-  ["POST", "/v1/sessions", 504, { _tag: "OutcomeUnknown", outcome: "unknown" }],
+  ["PUT", "/v1/kv/a", 504, outcomeUnknown],
+  ["DELETE", "/v1/kv/a", 504, outcomeUnknown],
+  ["DELETE", "/v1/members/n1", 504, outcomeUnknown],
+  ["POST", "/v1/sessions", 504, outcomeUnknown],
   ["GET", "/v1/kv/a", 503, { _tag: "Stopped", outcome: "not-applied" }]
 ] as const
 

@@ -11,7 +11,7 @@ import {
   SessionExpired,
   Stopped
 } from "../../../../src/services/RaftNode.ts"
-import { bytes, json, send, start } from "../../../layers/httpRequests.ts"
+import { bytes, json, outcomeUnknown, send, start } from "../../../layers/httpRequests.ts"
 
 const inSession = (session: string, sequence: string, more: Record<string, string> = {}) => ({
   "titan-session": session,
@@ -119,7 +119,7 @@ describe("a write with titan-session and titan-sequence", () => {
         [unknownAfter(new Overloaded()), 503, { _tag: "Overloaded", outcome: "unknown" }],
         [unknownAfter(new Stopped()), 503, { _tag: "Stopped", outcome: "unknown" }],
         [unknownAfter(new DiskFull({})), 507, { _tag: "DiskFull", outcome: "unknown" }],
-        [new OutcomeUnknown(), 504, { _tag: "OutcomeUnknown", outcome: "unknown" }],
+        [new OutcomeUnknown(), 504, outcomeUnknown],
         [new Overloaded(), 503, { _tag: "Overloaded", outcome: "not-applied" }]
       ] as const
       for (const [error, status, body] of cases) {
