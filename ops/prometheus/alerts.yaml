@@ -452,7 +452,7 @@ groups:
           severity: warning
         annotations:
           summary: "The uploads of {{ $labels.instance }} to the archive fail"
-          action: "titan status shows the cause. Check that --archive is reachable, has free space, and lets the server list, read, write and delete. The server goes on, and tries again by itself. A long outage leaves a gap in the archive."
+          action: "titan status shows the cause. If the archive waits for members, start or upgrade them. Otherwise check that --archive is reachable, has free space, and lets the server list, read, write and delete. The server goes on, and tries again by itself. A long outage leaves a gap in the archive."
 
       - alert: TitanArchiveLags
         expr: titan_archive_lag_seconds > 60

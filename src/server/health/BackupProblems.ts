@@ -23,7 +23,7 @@ export const problems = {
     ...ofArchive,
     text: "the uploads of {servers} to the archive fail{detail}",
     advice:
-      "check that --archive is reachable, has room, and lets the server list, read, write and delete. The server tries again by itself",
+      "if the archive waits for members, start or upgrade them. Otherwise check that --archive is reachable, has room, and lets the server list, read, write and delete. The server tries again by itself",
     alerts: ["TitanArchiveFails"]
   },
   archiveLags: {
