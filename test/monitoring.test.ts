@@ -57,6 +57,12 @@ describe("ops/grafana/titan.json", () => {
       assert.deepStrictEqual(targets.flatMap(({ expr }) => problemsOf(expr)), [], title)
     }
   })
+
+  it("shows the backlogs and failures of consumers", () => {
+    for (const name of ["backlog_events", "backlog_bytes", "backlog_max_bytes", "failures"]) {
+      assert.include(read("ops/grafana/titan.json"), `titan_consumer_${name}{`)
+    }
+  })
 })
 
 describe("ops/prometheus/alerts.yaml", () => {
