@@ -26,6 +26,8 @@ export interface MemoryUser {
    * include entries of temporary maps, which are not in the state.
    */
   readonly addedEntries?: () => number
+  /** Returns the number and the total size of the commands that the machine has applied. */
+  readonly applied?: () => { readonly commands: number; readonly bytes: number }
   /**
    * Returns the bytes of the buffers, outside of the heap, that are held while a snapshot is read.
    */

@@ -137,6 +137,8 @@ export class CommandRunner<S, C, R> {
   size: TreeSize = { objectBytes: 0, textBytes: 0, pairBytes: 0 }
   /** The number of entries that commands have added to sorted maps, minus those removed. */
   addedEntries = 0
+  /** The number and the total size of the commands that handlers have got, also from timers. */
+  readonly applied = { commands: 0, bytes: 0 }
   readonly onTree: Observer = (found, size) => {
     this.size = size
     return this.unfit.observe(found)
@@ -209,6 +211,8 @@ export class CommandRunner<S, C, R> {
     ) {
       this.#warnings.add(warnings.keys)
     }
+    this.applied.commands++
+    this.applied.bytes += bytes.length
     const before = this.state
     const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     let unencoded: unknown

@@ -156,6 +156,7 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   isCopied: () => !isJsonText(running.current.definition.schemas.state),
   pairBytes: () => running.current.held.size.pairBytes,
   addedEntries: () => running.current.held.addedEntries,
+  applied: () => running.current.held.applied,
   bufferBytes: () => running.keys.bytes,
   drop: () => {
     // The state is dropped to make room for restoring a snapshot. But keep it if this program lacks

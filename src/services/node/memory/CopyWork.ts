@@ -17,12 +17,12 @@ const isShort = ({ heap, process }: Usage, max: Usage): boolean =>
   heap > heapShareMax * max.heap || process > reserveShare * max.process
 
 /**
- * Waits until a garbage collection leaves too little room. It ignores the last collection from
- * before the work began, because that result may be outdated.
+ * Waits until a garbage collection leaves too little room, or the work `mustStop`. It ignores the
+ * last collection from before the work began, because that result may be outdated.
  */
-const shortage = Effect.fnUntraced(function*({ collected, max }: Heap) {
+const shortage = Effect.fnUntraced(function*({ collected, max }: Heap, mustStop: () => boolean) {
   const before = collected()
-  while (collected() === before || !isShort(collected(), max)) yield* Effect.sleep(1)
+  while (!mustStop() && (collected() === before || !isShort(collected(), max))) yield* Effect.sleep(1)
   return undefined
 })
 
@@ -33,10 +33,16 @@ export class CopyWork {
   readonly stopped: Set<string> = new Set()
   readonly #heap: Heap | undefined
   #running = 0
+  #stops = 0
   readonly isRunning = (): boolean => this.#running > 0
 
   constructor(heap: Heap | undefined) {
     this.#heap = heap
+  }
+
+  /** Stops the work that is running now, as a shortage of memory does. */
+  stop(): void {
+    this.#stops++
   }
 
   /**
@@ -46,7 +52,9 @@ export class CopyWork {
   run<A>(name: string, work: Effect.Effect<A>): Effect.Effect<A | undefined> {
     return Effect.gen({ self: this }, function*() {
       this.#running++
-      const watched = this.#heap === undefined ? work : Effect.raceFirst(shortage(this.#heap), work)
+      const stops = this.#stops
+      const mustStop = (): boolean => this.#stops > stops
+      const watched = this.#heap === undefined ? work : Effect.raceFirst(shortage(this.#heap, mustStop), work)
       const result = yield* Effect.ensuring(watched, Effect.sync(() => this.#running--))
       if (result !== undefined) this.stopped.delete(name)
       else if (!this.stopped.has(name)) {

@@ -1,6 +1,7 @@
 /** Tests machines that have grown since their latest snapshot, so that their size is unknown. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { CopyWork } from "../../../../src/services/node/memory/CopyWork.ts"
@@ -12,8 +13,8 @@ import { FakeHeap } from "./fakeHeap.ts"
 const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBytes = 0, pairBytes = 0) {
   const done: Array<string> = []
   const heap = new FakeHeap()
-  const copyWork = new CopyWork(undefined)
-  const sorted = { added: 0, snapshotMs: 0, isCopied: false }
+  const copyWork = new CopyWork(heap)
+  const sorted = { added: 0, snapshotMs: 0, isCopied: false, applied: { commands: 0, bytes: 0 } }
   const snapshot = { sizeBytes, last: { index: 1 } }
   const state = { id: "n1", lastApplied: 2, snapshot, log: {} }
   const keeper = new MemoryKeeper({
@@ -24,6 +25,7 @@ const setup = Effect.fnUntraced(function*(sizeBytes: number, live: number, keyBy
           pairBytes: () => pairBytes,
           isCopied: () => sorted.isCopied,
           addedEntries: () => sorted.added,
+          applied: () => sorted.applied,
           bufferBytes: () => keyBytes,
           drop: () => done.push("drop")
         }
@@ -125,6 +127,43 @@ it.effect("the copy of a large state does not count as growth, also after the ha
     heap.collect(780_000)
     yield* TestClock.adjust(1000)
     assert.strictEqual(keeper.limit().used, 300_000)
+  }))
+
+/** Begins to hash a state that takes 30 % of the heap, applies commands, and then collects. */
+const hashWhile = Effect.fnUntraced(function*(
+  { copyWork, heap, keeper, snapshot, sorted }: Effect.Success<ReturnType<typeof setup>>,
+  commands: number,
+  bytes: number
+) {
+  snapshot.sizeBytes = 30_000
+  Object.assign(sorted, { isCopied: true, snapshotMs: 5000 })
+  const hashing = yield* Effect.forkChild(copyWork.run("hashing", Effect.as(Effect.sleep(3000), "hashed")))
+  yield* TestClock.adjust(1000)
+  sorted.applied = { commands: sorted.applied.commands + commands, bytes: sorted.applied.bytes + bytes }
+  heap.collect(600_000)
+  yield* TestClock.adjust(1000)
+  const during = keeper.admit(new Uint8Array([1]))
+  heap.collect(300_000)
+  yield* TestClock.adjust(30_000)
+  return [yield* Fiber.join(hashing), during, keeper.admit(new Uint8Array([1]))]
+})
+
+const goesOn = ["hashed", "Fits", "Fits"]
+const stops = [undefined, "Later", "Fits"]
+
+it.effect("hashing stops, and commands wait for a snapshot, if they may have filled the heap meanwhile", () =>
+  Effect.gen(function*() {
+    const server = yield* setup(100, 300_000)
+    assert.deepStrictEqual(yield* hashWhile(server, 0, 0), goesOn)
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 500), stops)
+  }))
+
+it.effect("a busy machine that has kept its size is hashed at the next attempt, except during an import", () =>
+  Effect.gen(function*() {
+    const server = yield* setup(100, 300_000)
+    yield* hashWhile(server, 100, 500)
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 500), goesOn)
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 50_000), stops)
   }))
 
 it.effect("a machine that has not begun keeps the cluster's initial state, which no snapshot has", () =>
