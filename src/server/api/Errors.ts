@@ -114,7 +114,7 @@ export const DiskFull = body("DiskFull", {
   quota: Schema.optionalKey(Schema.String),
   ...refused
 })
-export const Overloaded = body("Overloaded", refused)
+export const Overloaded = body("Overloaded", { message: Schema.optionalKey(Schema.String), ...refused })
 export const ReadUnconfirmed = body("ReadUnconfirmed", notApplied)
 export const Stopped = body("Stopped", refused)
 /** This server did not apply its log up to `minIndex` in time, so it did not answer the query. */

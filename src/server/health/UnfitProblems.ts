@@ -16,6 +16,7 @@ export const problems = {
     check: "snapshots",
     topic: "strain",
     text: "the state of {machine} on {servers} cannot be stored{detail}",
-    advice: "a full log stops writes; remove the value by a command, and take snapshots before you fix apply"
+    advice:
+      "remove the value by a command, and take snapshots before you fix apply; if the log is full, first restart all servers with higher --log-entries-max and --log-bytes-max"
   }
 } as const

@@ -46,9 +46,12 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
  * @since 0.1.0
  */
 export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
+  /** A text for people. It is present if the refusals last until an operator acts. */
+  detail: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
+    if (this.detail !== undefined) return `not applied: ${this.detail}`
     return "not applied: too many requests are waiting, or too many clients have sessions; try again later"
   }
 

@@ -10,6 +10,7 @@ export interface Refusal extends Error {
   readonly _tag: "Overloaded" | "DiskFull" | "Stopped"
   readonly isStoreFull?: boolean
   readonly quota?: string
+  readonly detail?: string
 }
 
 export const storeFullText =
@@ -58,8 +59,8 @@ export const respond = (
   outcome: ErrorResponse.Outcome = "not-applied",
   message: string = error.message
 ) => {
-  const { _tag, quota } = error
-  if (_tag !== "DiskFull") return ErrorResponse.respond({ _tag, outcome })
+  const { _tag, detail, quota } = error
+  if (_tag !== "DiskFull") return ErrorResponse.respond({ _tag, ...(detail !== undefined && { message }), outcome })
   // Send `Retry-After` for a full disk, because it may have room soon, or another server may lead.
   // A full store gets none, because clients have to delete something first.
   return error.isStoreFull === true

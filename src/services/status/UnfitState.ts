@@ -10,3 +10,7 @@ export const UnfitState = Schema.Struct({
   isStorable: Schema.Boolean
 })
 export type UnfitState = typeof UnfitState.Type
+
+/** The way out once the log is full. The command that removes the value needs room in the log. */
+export const stuckLogAdvice = "restart all servers with higher --log-entries-max and --log-bytes-max, "
+  + "and remove the value by a command (docs/operations/recover.md#a-state-that-cannot-be-stored)"

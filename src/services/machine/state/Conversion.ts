@@ -14,6 +14,9 @@ import { containsItself, KeyLists, landmark } from "./Tree.ts"
 /** Stands for the value of an absent field. */
 export const absent: unique symbol = Symbol("absent")
 
+export const describePath = (keys: ReadonlyArray<string | number>): string =>
+  keys.map((key) => `[${JSON.stringify(key)}]`).join("")
+
 /**
  * The result for a value that its schema refuses. It doesn't extend `Error`, because trying the
  * members of a union makes many refusals, and errors are expensive.
@@ -33,7 +36,7 @@ export class Refusal {
   }
 
   describe(): string {
-    const path = this.path.slice(-20).toReversed().map((key) => `[${JSON.stringify(key)}]`).join("")
+    const path = describePath(this.path.slice(-20).toReversed())
     return path === "" ? this.problem() : `${this.problem()}\n  at ${path}`
   }
 }

@@ -13,7 +13,7 @@ import * as SortedSchema from "../sorted/SortedSchema.ts"
 import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
-import { Box, type Properties } from "./Tree.ts"
+import { Box, type Properties, Unstorable } from "./Tree.ts"
 
 // Destructuring would make bundlers keep all of `Schema`.
 const Unknown = Schema.Unknown
@@ -141,16 +141,16 @@ const kindsOf = (
   return kinds
 }
 
-const unstorable = (what: string): Error => new Error(`no snapshot can hold ${what}`)
+const unstorable = (what: string, value: unknown): Error => new Unstorable(`no snapshot can hold ${what}`, value)
 
 const make = (
   purpose: "Ordered" | "Reading",
   other: (compiler: Compiler) => Convert
 ): Convert => {
   const raw: Convert = (value, run) => {
-    if (typeof value === "function") throw unstorable("a function")
+    if (typeof value === "function") throw unstorable("a function", value)
     if (typeof value === "symbol" && value !== absent && Symbol.keyFor(value) === undefined) {
-      throw unstorable("a symbol that is not of Symbol.for")
+      throw unstorable("a symbol that is not of Symbol.for", value)
     }
     if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value
     return isPlain(value) ? compiler.of(Array.isArray(value) ? items : properties)(value, run) : ofKind(value, run)
@@ -183,7 +183,7 @@ export const writer = (
         if (result instanceof Task) result = yield result
         if (!(result instanceof Refusal)) return new Box(name, result)
       }
-      throw unstorable(`this object of the class ${propertiesOf(value).constructor?.name}`)
+      throw unstorable(`this object of the class ${propertiesOf(value).constructor?.name}`, value)
     })
   })
 

@@ -28,6 +28,7 @@ import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
 import { attempt, begin, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
+import * as FailurePath from "./FailurePath.ts"
 import { isPlainSchema } from "./PlainSchemas.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
@@ -123,14 +124,18 @@ const inOneLine = (text: string): string => text.slice(0, 1000).replace(/\s+/g, 
 
 /**
  * Describes the first part of a state that doesn't fit its schema, if the conversion `run` has met
- * one. If the conversion has failed, pass its error message as `failure`.
+ * one. If the conversion has failed, pass its `cause`.
  */
 function* finding(
   schema: Schema.Constraint,
   state: unknown,
   run: Run,
-  failure?: string
+  cause?: Cause.Cause<unknown>
 ): SlicedWork.Steps<UnfitState | undefined> {
+  const failure = cause && Reply.describe(Cause.squash(cause))
+  // Prefer the place of the value itself, because the first unfit part may be a harmless one.
+  const path = cause && (yield* FailurePath.find(state, Cause.squash(cause)))
+  if (path !== undefined) return { problem: inOneLine(`${failure}; the value is at ${path}`), isStorable: false }
   const result = run.unfit === 0 && !run.hasExcused
     ? undefined
     : yield* attempt(ExactState.checker.of(schema.ast), state, begin())
@@ -207,12 +212,12 @@ const writeTree = (
   run: Run,
   observe?: Observer
 ): Stream.Stream<Uint8Array> => {
-  const report = (failure?: string): Effect.Effect<void> =>
+  const report = (cause?: Cause.Cause<unknown>): Effect.Effect<void> =>
     observe === undefined
       ? Effect.void
-      : Effect.flatMap(SlicedWork.run(finding(schema, state, run, failure)), (found) => observe(found, run.lists.size))
+      : Effect.flatMap(SlicedWork.run(finding(schema, state, run, cause)), (found) => observe(found, run.lists.size))
   return streamed(slices).pipe(
-    Stream.tapCause((cause) => Cause.hasDies(cause) ? report(Reply.describe(Cause.squash(cause))) : Effect.void),
+    Stream.tapCause((cause) => Cause.hasDies(cause) ? report(cause) : Effect.void),
     Stream.onEnd(Effect.suspend(() => report()))
   )
 }

@@ -87,4 +87,20 @@ export type TreeSize = Record<"objectBytes" | "textBytes" | "pairBytes", number>
 export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>
   stack.length < 64 ? undefined : stack[(1 << (31 - Math.clz32(stack.length))) - 1]
 
-export const containsItself = (): Error => new Error("the state contains itself. Refer to its parts by ids instead")
+/** The error for a value that no snapshot can hold. `value` is `undefined` for a cycle. */
+export class Unstorable extends Error {
+  // The field is private, so that a log of this error doesn't show the state's data.
+  readonly #value: unknown
+
+  constructor(message: string, value?: unknown) {
+    super(message)
+    this.#value = value
+  }
+
+  get value(): unknown {
+    return this.#value
+  }
+}
+
+export const containsItself = (): Error =>
+  new Unstorable("the state contains itself. Refer to its parts by ids instead")

@@ -3,13 +3,14 @@
  * server's status can show that. Logs a line when the answer changes.
  */
 import * as Effect from "effect/Effect"
-import type { UnfitState } from "../../status/UnfitState.ts"
+import { stuckLogAdvice, type UnfitState } from "../../status/UnfitState.ts"
 
 const stored = "the state of a state machine does not fit its schema. Snapshots keep it as it is: "
   + "correct the value by a command, and take snapshots on all servers before you change apply"
 
 const unstorable = "the state of a state machine cannot be stored, so all writes stop when the log is full: "
-  + "remove the value by a command, and take snapshots on all servers before you change apply"
+  + "remove the value by a command, and take snapshots on all servers before you change apply. "
+  + `If the log is full already, ${stuckLogAdvice}`
 
 export class UnfitReport {
   latest: UnfitState | undefined

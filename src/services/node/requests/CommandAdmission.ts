@@ -21,6 +21,7 @@ import * as MemoryRefusals from "../memory/MemoryRefusals.ts"
 import * as Backlogs from "./Backlogs.ts"
 import { refusalOfSize } from "./CommandSizes.ts"
 import type { Parts } from "./NodeRequests.ts"
+import * as StuckLog from "./StuckLog.ts"
 
 /**
  * Refuses commands on a leader whose disk is full. The remaining space is for votes, configurations
@@ -136,7 +137,9 @@ export const make = (parts: Parts): Admit => {
     if (isStopped()) return new Stopped()
     const tooLarge = refusalOfSize(command, options.commandBytesMax, parts.machine.nodeHooks?.early)
     if (tooLarge !== undefined) return tooLarge
-    return requests.isFullFor(origin) ? new Overloaded() : full()
+    // The counter spares a healthy server the calls.
+    const stuck = requests.counts.snapshotsFailed === 0 ? undefined : StuckLog.refusal(parts, origin === undefined)
+    return stuck ?? (requests.isFullFor(origin) ? new Overloaded() : full())
   }
   const admit: Admit = (command, sequenced, received, origin) => {
     const isVoided = received?.voided !== undefined

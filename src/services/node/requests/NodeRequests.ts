@@ -204,7 +204,7 @@ export interface Parts extends NodeBase {
   readonly turns: TurnLoop.TurnLoop
   readonly ownEntries: OwnEntries
   readonly pacedWrites: PacedWrites
-  readonly compactor: Pick<Compactor, "take">
+  readonly compactor: Pick<Compactor, "failure" | "isLogStuck" | "take">
   readonly memory: MemoryKeeper | undefined
   readonly disk: DiskKeeper
   readonly handOvers: HandOvers

@@ -48,11 +48,40 @@ describe("a state that its schema refuses", () => {
       const node = cluster.node(leader)
       for (let i = 0; i < 15; i++) yield* Fees.on(node).propose(-1)
       yield* compared
-      const problem = `Error: no snapshot can hold a function; Expected number at ["cents"]`
+      const problem = `Error: no snapshot can hold a function; the value is at ["cents"]`
       assert.deepStrictEqual((yield* node.status).unfitStates, [{ problem, isStorable: false }])
       assert.isUndefined(firstFailure(ready(yield* node.status)))
       for (let i = 0; i < 20; i++) yield* Effect.ignore(Fees.on(node).propose(-1))
       assert.include(firstFailure(ready(yield* node.status)), "its log is full and its snapshots fail")
+    })
+  )
+
+  it.effect(
+    "names the value and the way out when it refuses writes, and that way works",
+    inCluster(options, function*(cluster, { leader }) {
+      const fees = Fees.on(cluster.client)
+      yield* fees.propose(-1)
+      const refused = yield* Effect.flip(Effect.forever(Fees.on(cluster.node(leader)).propose(-1)))
+      assert.strictEqual(refused._tag, "Overloaded")
+      yield* compared
+      const errors = [yield* Effect.flip(fees.propose(-2)), yield* Effect.flip(cluster.node(leader).openSession)]
+      for (const { _tag, message } of errors) {
+        assert.strictEqual(_tag, "Overloaded")
+        assert.match(message, /^not applied: the log is full.*function.*\["cents"\].*higher --log-entries-max/)
+      }
+      const limited = cluster.node(leader).ownedBy?.("team") ?? assert.fail("no ownedBy")
+      assert.notInclude((yield* Effect.flip(limited.openSession)).message, "cents")
+
+      for (const id of cluster.ids) {
+        yield* cluster.restartWith(id, { settings: { ...options.settings, logEntriesMax: 60 } })
+        yield* compared
+      }
+      yield* fees.propose(-2)
+      yield* compared
+      for (const id of cluster.ids) yield* cluster.node(id).takeSnapshot
+      for (const id of cluster.ids) yield* cluster.restartWith(id, {})
+      for (let i = 0; i < 100; i++) yield* fees.propose(100)
+      assert.strictEqual(yield* fees.read(), 300)
     })
   )
 
