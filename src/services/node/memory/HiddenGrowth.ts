@@ -25,7 +25,7 @@ export class HiddenGrowth {
     this.reset()
   }
 
-  /** Counts only the machines that a snapshot copies, because `CopyWork` stops in time for others. */
+  /** Counts only machines that a snapshot copies. For others, `CopyWork` stops in time. */
   #applied(): { commands: number; bytes: number } {
     const sum = { commands: 0, bytes: 0 }
     for (const { applied, isCopied } of this.#users) {

@@ -15,7 +15,7 @@ const problemsOf = ({ machine }: Parts): ReadonlyArray<string> =>
     )
   )
 
-/** `seesAll` is false for a token with limited rights, because a path may show the data of others. */
+/** `seesAll` is false for a limited token, because a path may show the data of others. */
 export const refusal = (parts: Parts, seesAll: boolean): Overloaded | undefined => {
   const { compactor, turns } = parts
   if (compactor.failure() !== "Unwritable" || !compactor.isLogStuck() || !isLeader(turns.state())) return undefined
