@@ -12,6 +12,7 @@ import type { Trial, UpgradeHooks } from "../../machine/interface/UpgradeHooks.t
 import type { CopyWork } from "../memory/CopyWork.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
+import { retryMs } from "../own-entries/OwnEntries.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
 
@@ -113,10 +114,21 @@ export class MemberTrial {
     })
   }
 
+  /**
+   * Waits while the server reads a received snapshot. The machine's state may be dropped or half
+   * restored then, and converting it would make the switch fail for no reason.
+   */
+  #tryWhenRestored(): Effect.Effect<Trial> {
+    return Effect.suspend(() => {
+      const { lastApplied, snapshot } = this.#parts.state()
+      return lastApplied < snapshot.last.index ? Effect.delay(this.#tryWhenRestored(), retryMs) : this.#tryIfRoom()
+    })
+  }
+
   #convert(asked: Asked): Effect.Effect<void> {
     // Delay the conversion, which blocks the process, so that a leader first sends its requests to
     // the other members. All members then convert at the same time.
-    return Effect.map(Effect.delay(this.#tryIfRoom(), 1), (result) => {
+    return Effect.map(Effect.delay(this.#tryWhenRestored(), 1), (result) => {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }
         : result
