@@ -5,12 +5,13 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import { listPeers } from "../../../domain/NodeState.ts"
 import { tally } from "../../../domain/Quorum.ts"
 import { SettingsError } from "../../errors/RaftErrors.ts"
+import type { Announcement } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as SharedParts from "../../machine/compatibility/SharedParts.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import { hostedBy, newestOf } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
-import { announcedName, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
+import { announcedName, type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import * as UpgradeAdvice from "../../machine/typed/UpgradeAdvice.ts"
 import type { StorageError } from "../../Storage.ts"
 import type { NodeBase } from "../NodePart.ts"
@@ -124,6 +125,32 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
 })
 
 /**
+ * Refuses a program that lacks the version that its peers run. `NeededVersions.ts` lets it pass if
+ * the machine has had no command, but the first one would stop every server with this program.
+ */
+const checkOldest = Effect.fnUntraced(function*(base: NodeBase, { name, versions }: Versioned, untilMs: number) {
+  if (versions.running() >= versions.oldest) return
+  const peers = listPeers(base.state())
+  // No command is accepted while a member lacks the machine, so such a peer doesn't count as earlier.
+  const isEarlier = (machines: Announcement): boolean =>
+    (name === "" || levelIn(machines, name) !== undefined) && (machines[announcedName(name)] ?? 1) < versions.oldest
+  const answered = (): ReadonlyArray<readonly [NodeId, Announcement]> =>
+    [...base.transport.supportedMachines()].filter(([peer]) => peers.includes(peer))
+  while (answered().every(([, one]) => isEarlier(one)) && (yield* areCalling(base, untilMs))) yield* Effect.sleep(20)
+  if (name !== "" && answered().some(([, one]) => levelIn(one, name) === undefined)) return
+  const earlier = answered().flatMap(([peer, one]) => isEarlier(one) ? [peer] : []).toSorted()
+  if (earlier.length === 0) return
+  const version = `version ${versions.running()}`
+  return yield* refused(
+    `${version} of the state machine${name && ` "${name}"`} runs on ${
+      earlier.join(" ")
+    }, and this program does not have it`,
+    `Keep ${version} in the program, with upgrade, until titan status says that it can leave. `
+      + "If the machine has had no command, you may instead stop all servers before you start the new program"
+  )
+})
+
+/**
  * Runs the checks. Call it before the node's loops start, so that a refused server has neither
  * voted nor stored entries.
  */
@@ -135,5 +162,6 @@ export const run = Effect.fnUntraced(function*(base: NodeBase): Effect.fn.Return
   for (const hosted of hostedBy(base.machine).all) {
     if (hosted.machine.nodeHooks?.versionSchemas !== undefined) yield* checkSharedParts(base, hosted, untilMs)
   }
+  for (const one of versionedIn(base.machine)) yield* checkOldest(base, one, untilMs)
   yield* checkIsKnown(base, untilMs)
 })

@@ -84,3 +84,33 @@ describe("an upgrade without isKnown", () => {
       })
   )
 })
+
+describe("a program without version 1 of a machine that has had no command", () => {
+  const unused = Effect.tap(TestCluster.make({ size: 3, seed: 1, ...program(first) }), () => TestClock.adjust(2000))
+
+  it.effect("is refused while other servers may take a command of that version", () =>
+    Effect.gen(function*() {
+      const cluster = yield* unused
+      const { message } = yield* whileTimePasses(Effect.flip(cluster.restartWith("n1", program(next))))
+      assert.match(message, /version 1 of the state machine "sum" runs on n2 n3.*Keep version 1/)
+      yield* cluster.restartWith("n1", program(careful))
+      assert.strictEqual(yield* add(cluster, first), 1)
+    }))
+
+  it.effect("starts after all servers have stopped", () =>
+    Effect.gen(function*() {
+      const cluster = yield* unused
+      for (const id of cluster.ids) yield* cluster.crash(id)
+      for (const id of cluster.ids) yield* whileTimePasses(cluster.restartWith(id, program(next)))
+      assert.strictEqual(yield* add(cluster, next), 1)
+    }))
+
+  it.effect("starts while a member lacks the machine", () =>
+    Effect.gen(function*() {
+      const cluster = yield* unused
+      const adding = (other: typeof first) => ({ machines: { sum: first, other } })
+      yield* cluster.restartWith("n1", adding(first))
+      for (const id of ["n2", "n1", "n3"]) yield* whileTimePasses(cluster.restartWith(id, adding(next)))
+      assert.strictEqual(yield* whileTimePasses(PlainMachine.on(cluster.client, "other", next).propose(1)), 1)
+    }))
+})
