@@ -13,6 +13,7 @@ import { findFormat } from "../adapters/NodeMachine.ts"
 import { declarable } from "../machine/compatibility/Agreement.ts"
 import * as CommandGuard from "../machine/compatibility/CommandGuard.ts"
 import { isTooNew } from "../machine/compatibility/CommandLevels.ts"
+import * as FirstStates from "../machine/compatibility/FirstStates.ts"
 import { stateChangesSince } from "../machine/compatibility/StartupCheck.ts"
 import { keepState, refused, restoring } from "../machine/compatibility/StateRestoring.ts"
 import { owning } from "../machine/decorators/OwnedResults.ts"
@@ -234,8 +235,7 @@ export class NamedMachine implements Hosted {
     try {
       this.#running?.initial?.replace(initial)
     } catch (cause) {
-      const problem = `this program cannot read the state that the state machine ${this.name} began with`
-      throw refused(`${problem} (${Reply.describe(cause)})`, keepState)
+      throw FirstStates.unreadable(this.name, cause)
     }
   }
 

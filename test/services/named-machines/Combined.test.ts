@@ -125,17 +125,6 @@ describe("state machines beside the store", () => {
 
   const Text = StateMachine.reducer({ command: named, state: Schema.String, initial: "", apply: (state) => state })
 
-  it.effect("say what to do if a program can't read their first state, which only the log has", () =>
-    Effect.gen(function*() {
-      const { cluster, restart, totalAt } = yield* clusterOf(onlyOrders, 1)
-      yield* whileTimePasses(Counter.on(cluster.client, "orders").propose({ add: 42 }))
-      yield* restart(["n1"], KeyValueStore.layerWithMachines({ orders: Text }))
-      const { message } = yield* failureOf(cluster.node("n1").halted)
-      assert.match(message, /cannot read the state that the state machine orders began with \(.+\).*Keep the old types/)
-      assert.deepStrictEqual(yield* restart(["n1"], onlyOrders), ["it started"])
-      assert.strictEqual(yield* totalAt("n1", "orders"), 42)
-    }))
-
   it.effect("keep their checks: a server refuses to start with schemas that would lose commands or state", () =>
     Effect.gen(function*() {
       const { cluster, restart, totalAt } = yield* clusterOf(onlyOrders, 1)

@@ -17,6 +17,7 @@ import { hasFeature } from "../../../support/Features.ts"
 import { type Recovered, type Storage, StorageError } from "../../Storage.ts"
 import { owning } from "../decorators/OwnedResults.ts"
 import { commandIn } from "../encoding/EntryCommand.ts"
+import { isOpening } from "../encoding/NamedRequests.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
@@ -26,6 +27,7 @@ import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
+import * as FirstStates from "./FirstStates.ts"
 import * as NeededKeys from "./NeededKeys.ts"
 import * as NeededVersions from "./NeededVersions.ts"
 import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
@@ -88,7 +90,7 @@ function* unappliedIn(
 /** Sets the machine to the state that this log began with, and returns that state. */
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
   if (initial === undefined) return undefined
-  const own = initial.encoded()
+  const own = initial.encoded() ?? initial.encodedEvenIfUnfit?.()
   if (noted === undefined || (own !== undefined && areSame(noted, own))) return own
   initial.replace(noted)
   return noted
@@ -106,6 +108,8 @@ const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Arr
       refused(`this program cannot read the state that the log began with (${Reply.describe(cause)})`, keepState)
   }))
   if (begun._tag === "Failure" && isNeeded) return yield* begun.failure
+  // A cluster passes this state on in its first snapshot, which needs the same encoding.
+  if (isNeeded && format.initial && !format.initial.encoded()) yield* FirstStates.warnOfUnshared("")
   return isNeeded && begun._tag === "Success" ? begun.success : noted
 })
 
@@ -144,6 +148,24 @@ export const reopen = (
   refusing(machine.reopen?.(({ index, term }) => entries[index - prev.index - 1]?.term === term) ?? Effect.succeed(0))
 
 /**
+ * Refuses a log that a machine has written while it ran alone, because the store would skip its
+ * commands, and a named machine would begin empty. Only a machine that runs alone writes notes. The
+ * store refuses such a machine's snapshot by itself.
+ */
+const checkNotAlone = Effect.fnUntraced(function*(
+  { machineNotes }: Storage["Service"],
+  { entries, snapshot }: Recovered,
+  commands: ReadonlyArray<Uint8Array>
+) {
+  if (machineNotes === undefined || snapshot.last.index > 0 || commands.some(isOpening)) return
+  if (!entries.some((entry) => commandIn(entry) !== undefined) || (yield* machineNotes.read) === undefined) return
+  return yield* refused(
+    "the log belongs to a state machine that runs alone, and this program has the key-value store",
+    "Start this server with the option stateMachine. The option machines needs a new cluster"
+  )
+})
+
+/**
  * Restores a machine that has no schemas, such as the key-value store. Then checks the log's
  * commands for the named machines that share its log, if it has any (`NamedMachines`).
  */
@@ -167,10 +189,13 @@ const openNamed = Effect.fnUntraced(function*<A>(
       ? []
       : [{ index, term, command }]
   })
+  const commands = unapplied.map(({ command }) => command)
+  yield* checkNotAlone(storage, recovered, commands)
   const trustedIndex = trustedFrom(recovered, Levels.ofMachine)
   const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied, trustedIndex))))
     ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
   if (problem !== undefined) return yield* refused(problem, keepCommands)
+  yield* FirstStates.check(machine, commands)
   return { recovered: yield* withoutTail(storage, recovered, machines.mayMisread()), restored }
 })
 
@@ -326,6 +351,8 @@ export const open = Effect.fnUntraced(function*<A>(
   if (problem !== undefined) {
     return yield* refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands)
   }
+  const unapplied = recovered.entries.filter(({ index }) => index > last.index)
+  yield* FirstStates.check(machine, unapplied.flatMap((entry) => commandIn(entry) ?? []))
   const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
   const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)

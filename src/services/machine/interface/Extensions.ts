@@ -367,6 +367,20 @@ export interface Format {
     /** Returns `undefined` if the schema refuses the state. */
     readonly encoded: () => Uint8Array | undefined
     readonly replace: (encoded: Uint8Array) => void
+    /**
+     * Like `encoded`, but also for a state that the schema refuses. Servers of low feature levels
+     * can't read the result, so it is only for this server's own disk.
+     *
+     * @internal
+     */
+    readonly encodedEvenIfUnfit?: () => Uint8Array | undefined
+    /**
+     * Dies if this program can't read the state, or would drop data of the `LostPart`. It doesn't
+     * change the machine.
+     *
+     * @internal
+     */
+    readonly tryReading?: (encoded: Uint8Array) => Effect.Effect<void>
   }
 }
 

@@ -25,6 +25,7 @@ export interface Rules {
   readonly hasConsumers: boolean
   readonly hasEventPositions: boolean
   readonly namesUnfitResults: boolean
+  readonly logsUnfitInitial: boolean
   readonly encodings: Encodings
 }
 
@@ -56,5 +57,6 @@ export const rulesAt = (level: number): Rules => ({
   hasConsumers: level >= firstLevel.consumers,
   hasEventPositions: level >= firstLevel.eventPositions,
   namesUnfitResults: level >= firstLevel.namedUnfitResults,
+  logsUnfitInitial: level >= firstLevel.unfitInitialStates,
   encodings: encodingsAt(level)
 })

@@ -1,6 +1,7 @@
 /** Assembles the parts that a server needs to run one version of a `StateMachine.make` machine. */
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
@@ -50,28 +51,44 @@ export interface Version {
   readonly release: () => void
 }
 
+const encodedIfFit = <S, C, R>(held: CommandRunner<S, C, R>, content: StateContent<S>): Uint8Array | undefined => {
+  try {
+    const { initial } = held.rules.encodings
+    if (initial.isWhole) return content.encode(held.state)
+    const precise = initial.isPrecise && content.encode(held.state, initial)
+    if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
+    const tree = content.encode(held.state, ordered)
+    // Leave the initial state out of the log if it has a time that needs a newer encoding, such
+    // as one with a fraction of a millisecond (`Times.ts`). Servers before 0.5.0 can't read that
+    // encoding.
+    if (hasIrregularTimes(tree)) return undefined
+    // The encoding `ordered` may exceed the size limit, because the check at startup measures the
+    // state only in the older encoding (`legacy/WholeState.ts`). Fall back to the older one then.
+    return tree.length <= initialBytesMax ? tree : content.encode(held.state)
+  } catch {
+    return undefined
+  }
+}
+
+const encodedEvenIfUnfit = <S>(state: S, content: StateContent<S>): Uint8Array | undefined => {
+  try {
+    const bytes = content.encode(state, latestEncodings.snapshot)
+    // Read the bytes once, because an entry that no server can read would stop them all.
+    content.decode(bytes)
+    return bytes.length <= initialBytesMax ? bytes : undefined
+  } catch {
+    return undefined
+  }
+}
+
 const initialOf = <S, C, R>(
   held: CommandRunner<S, C, R>,
   content: StateContent<S>
 ): NonNullable<Format["initial"]> => ({
-  encoded: () => {
-    try {
-      const { initial } = held.rules.encodings
-      if (initial.isWhole) return content.encode(held.state)
-      const precise = initial.isPrecise && content.encode(held.state, initial)
-      if (precise && hasPreciseValues(precise) && precise.length <= initialBytesMax) return precise
-      const tree = content.encode(held.state, ordered)
-      // Leave the initial state out of the log if it has a time that needs a newer encoding, such
-      // as one with a fraction of a millisecond (`Times.ts`). Servers before 0.5.0 can't read that
-      // encoding.
-      if (hasIrregularTimes(tree)) return undefined
-      // The encoding `ordered` may exceed the size limit, because the check at startup measures the
-      // state only in the older encoding (`legacy/WholeState.ts`). Fall back to the older one then.
-      return tree.length <= initialBytesMax ? tree : content.encode(held.state)
-    } catch {
-      return undefined
-    }
-  },
+  encoded: () =>
+    encodedIfFit(held, content) ?? (held.rules.logsUnfitInitial ? encodedEvenIfUnfit(held.state, content) : undefined),
+  encodedEvenIfUnfit: () => encodedEvenIfUnfit(held.state, content),
+  tryReading: (bytes) => Effect.asVoid(content.read(Stream.succeed(bytes))),
   replace: (bytes) => {
     held.state = content.decode(bytes)
   }

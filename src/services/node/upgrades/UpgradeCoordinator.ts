@@ -9,6 +9,7 @@ import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
+import { warnOfUnshared } from "../../machine/compatibility/FirstStates.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import { announcedName, type Versioned } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
@@ -270,6 +271,9 @@ export class UpgradeCoordinator implements Source {
     const entry = round.phase._tag === "Switching"
       ? VersionEntries.encode(round.version + 1)
       : versions.beginning(versions.newest)
+    if (VersionEntries.decode(entry)?.beginning?.length === 0) {
+      this.#log(warnOfUnshared(this.machine.name), { node: state.id })
+    }
     return [{ bytes: addressed(entry) }]
   }
 
