@@ -60,7 +60,7 @@ export const firstLevel = {
   keyRecords: 9,
   /** If a procedure's result or error doesn't fit its schema, the reply names that procedure. */
   namedUnfitResults: 9,
-  /** The log has a machine's initial state even if its schema refuses it, or it has irregular times. */
+  /** The log has an initial state even if its schema refuses it, or it has irregular times. */
   unfitInitialStates: 9,
 
   // The key-value store

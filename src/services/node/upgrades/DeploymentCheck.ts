@@ -131,7 +131,7 @@ const checkIsKnown = Effect.fnUntraced(function*(base: NodeBase, untilMs: number
 const checkOldest = Effect.fnUntraced(function*(base: NodeBase, { name, versions }: Versioned, untilMs: number) {
   if (versions.running() >= versions.oldest) return
   const peers = listPeers(base.state())
-  // No command is accepted while a member lacks the machine, so such a peer doesn't count as earlier.
+  // A peer without the machine is harmless, because no command is accepted until it has it.
   const isEarlier = (machines: Announcement): boolean =>
     (name === "" || levelIn(machines, name) !== undefined) && (machines[announcedName(name)] ?? 1) < versions.oldest
   const answered = (): ReadonlyArray<readonly [NodeId, Announcement]> =>

@@ -1,4 +1,4 @@
-/** Tests the state with which a machine begins, on clusters whose servers run different programs. */
+/** Tests the state with which a machine begins, while servers run different programs. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -12,7 +12,7 @@ import { failureOf } from "../../named-machines/deployments.ts"
 
 const { whileTimePasses } = TestCluster
 
-/** A machine whose commands pass its state through `change`. Its query returns the state as JSON. */
+/** A machine whose commands pass its state through `change`. Its query returns JSON. */
 const holding = <S>(state: Schema.Codec<S, unknown>, initial: S, version = 1, change = (state: S) => state) =>
   StateMachine.make({
     version,
