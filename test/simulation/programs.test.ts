@@ -60,7 +60,10 @@ describe("programs on a simulated cluster", () => {
   })
 
   it("go on when a single server founds a cluster without a backup", { tags: "long/seeds" }, () => {
-    assertHeld(Programs.hunt([122_742_195], { shrink: false }))
+    const report = Programs.runSeed(122_742_195, {}, true)
+    if (report.violation !== undefined) assert.fail(Programs.format(report))
+    const isDrawn = report.trace.some((line) => line.includes("has founded the cluster with an empty log"))
+    assert.isTrue(isDrawn, "the seed no longer draws this scenario; find a seed whose trace has the line")
   })
 
   it("may hold a lock whose grant arrives after its cluster was replaced", { tags: "slow" }, () => {

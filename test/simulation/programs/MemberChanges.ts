@@ -145,8 +145,9 @@ export class MemberChanges {
     const status = yield* this.#status(id)
     // The operator removes nobody meanwhile, so the other servers still vote. The only founder of a
     // cluster without a backup also begins with an empty log, but it rightly leads alone.
-    if (this.#emptied.has(id) && status?.role === "Leader" && status.configuration.voters.length === 1) {
-      stage.fail("an empty server has no former rights", `${id} leads alone, after an old snapshot`)
+    if (status?.role === "Leader" && status.configuration.voters.length === 1) {
+      if (!this.#emptied.has(id)) stage.note(`${id} has founded the cluster with an empty log, and leads alone`)
+      else stage.fail("an empty server has no former rights", `${id} leads alone, after an old snapshot`)
     }
     network?.heal()
     yield* this.#act("all servers run", this.#startAll)
