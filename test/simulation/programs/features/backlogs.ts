@@ -203,8 +203,8 @@ class BacklogRun implements Session {
     const mayStay = (key: string): boolean =>
       // A record can be removed without its key of expiry.
       (this.#shape.keeping > 0 && key.includes("/expiring/"))
-      // Transactions follow the rules of level 2, which don't know the errors that a leader adds.
-      || (this.#shape.endsInTransactions && key.includes("/errors/"))
+      // The transactions of released clients don't delete the errors that a leader adds.
+      || (this.#shape.endsInTransactions && this.#versions.length > 1 && key.includes("/errors/"))
     yield* Operator.empty(program, queues, mayStay, () => false)
   })
 }

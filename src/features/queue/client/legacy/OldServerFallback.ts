@@ -35,6 +35,8 @@ class Trial implements Keys {
   readonly unread = new Set<string>()
   readonly conditions = new Map<string, Txn.Condition>()
   readonly changes = new Map<string, Stored | undefined>()
+  /** Unlike `changes`, this also has the keys that the rules have put again afterwards. */
+  readonly deleted = new Set<string>()
 
   constructor(pages: ReadonlyMap<string, Page>) {
     this.#pages = pages
@@ -81,8 +83,26 @@ class Trial implements Keys {
     if (fits(key)) this.changes.set(key, { key, value: bytes, revision, createRevision: revision, lease: 0 })
   }
 
-  readonly delete = (key: string): void => void this.changes.set(key, undefined)
+  readonly delete = (key: string): void => {
+    this.changes.set(key, undefined)
+    this.deleted.add(key)
+  }
 }
+
+/**
+ * Returns the deletions of the keys that newer servers keep beside a job's log (`LogRules.ts`). The
+ * servers may have been upgraded by now. They find these keys only through the log, and would add
+ * the errors of a later job with the same id to those that stay behind.
+ */
+const deletionsWithLogs = (trial: Trial, keys: QueueKeys): ReadonlyArray<Txn.Operation<unknown>> =>
+  [...trial.deleted].filter((key) => key.startsWith(keys.logs)).flatMap((log) => {
+    const id = log.slice(keys.logs.length)
+    const deletions: Array<Txn.Operation<unknown>> = [Txn.delete(keys.errorsOf(id)), Txn.delete(keys.stuck + id)]
+    // The log may belong to an earlier job with this id. Keep the steps of a job that goes on.
+    const goesOn = (trial.get(keys.job(id))?.createRevision ?? Infinity) < trial.revision
+    if (!goesOn && fits(keys.stepsOf(id))) deletions.push(Txn.delete({ prefix: keys.stepsOf(id) }))
+    return deletions
+  })
 
 const executePart = Effect.fnUntraced(
   function*(store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand, part: number) {
@@ -113,7 +133,8 @@ const executePart = Effect.fnUntraced(
         one === undefined ? Txn.delete(key) : Txn.put(key, one.value)
       )
       const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
-      const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
+      const operations = [...changes, ...deletionsWithLogs(trial, keys), ...wakes]
+      const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...operations))
       // Repeat if one transaction may not have moved all jobs that are due, or that the worker
       // wants.
       const { action } = command

@@ -4,12 +4,17 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
+import * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
+import { connection } from "../../../../../src/layers/kv/client/StoreAccess.ts"
+import { KeyValueClient } from "../../../../../src/layers/kv/KeyValueClient.ts"
 import { extensionKind } from "../../../../../src/layers/kv/v2/Messages.ts"
 import { unreadable } from "../../../../../src/services/machine/encoding/Reply.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
-import { inBackground, Link, queueOver, storeUpTo } from "../../QueueProcesses.ts"
+import { inBackground, Link, queueOver, startQueuesWith, storeUpTo } from "../../QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -84,4 +89,31 @@ it.effect("many jobs that are due at once begin soon below feature level 3", () 
     yield* inBackground(queue.work(() => Effect.never))
     yield* TestClock.adjust("2 seconds")
     assert.deepInclude(yield* whileTimePasses(queue.counts), { delayed: 0, waiting: 79 })
+  }))
+
+it.effect("a job that ends in a transaction leaves no errors or steps for a later job with its id", () =>
+  Effect.gen(function*() {
+    const { queue, store } = yield* startQueuesWith({ size: 1 })
+    const jobs = yield* queue({ attempts: 1, keep: 0 })
+    const failWith = Effect.fnUntraced(function*(message: string) {
+      const worker = yield* inBackground(
+        jobs.work((_, job) => Effect.andThen(job.step("pay", Effect.void), Effect.die(new Error(message))))
+      )
+      yield* whileTimePasses(jobs.add("", { id: "a" }))
+      yield* TestClock.adjust("2 seconds")
+      yield* whileTimePasses(Fiber.interrupt(worker))
+      return Option.getOrThrow(yield* whileTimePasses(jobs.get("a"))).errors?.map((error) => error.message)
+    })
+    assert.deepStrictEqual(yield* failWith("first"), ["first"])
+
+    const withoutCommands = { ...store, [connection]: undefined }
+    const other = yield* Effect.provideService(JobQueue.make({ name: "jobs" }), KeyValueClient, withoutCommands)
+    const worker = yield* inBackground(other.work(() => Effect.void))
+    yield* whileTimePasses(jobs.retry("a"))
+    yield* TestClock.adjust("10 seconds")
+    yield* whileTimePasses(Fiber.interrupt(worker))
+    const { items } = yield* whileTimePasses(store.range({ prefix: "_titan/" }))
+
+    assert.deepStrictEqual(yield* failWith("second"), ["second"])
+    assert.deepStrictEqual(items.map(({ key }) => key).filter((key) => /\/a(\/|$)/.test(key)), [])
   }))
