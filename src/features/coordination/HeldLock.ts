@@ -156,7 +156,8 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     isDeleted = reason === "Deleted"
     Effect.runForkWith(context)(fail("unknown")).addObserver((exit) => lost.fire(exit))
   }
-  const guard = yield* Effect.forkIn(Effect.map(unwatched(untilLost(options, keys)), announce), scope)
+  // Fork from the plain clock, or a workflow would take the guard for a request of its handler.
+  const guard = yield* unwatched(Effect.forkIn(Effect.map(untilLost(options, keys), announce), scope))
   // Stop watching for a loss once the lock is lost.
   lost.addObserver(() => guard.interruptUnsafe())
   yield* Effect.acquireRelease(

@@ -19,6 +19,7 @@ import * as Scope from "effect/Scope"
 import { setResting } from "../../layers/kv/client/Lease.ts"
 import { type Lease, LeaseLost, type Service } from "../../layers/kv/KeyValueClient.ts"
 import { monotonicMs } from "../../services/time/MonotonicClock.ts"
+import { unwatched } from "../../services/time/WatchedClock.ts"
 import { raceFiber } from "./FiberRace.ts"
 
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
@@ -262,9 +263,10 @@ const leasesOf = new WeakMap<Service, Leases>()
  * Call `leave` or `leaveAfter` on the result when done.
  */
 export const enter = (store: Service, ttlMs: number): Effect.Effect<SharedLease> =>
-  Effect.withFiber(({ context }) => {
+  // A workflow would take a lease's fiber on its own clock for a request of its handler.
+  unwatched(Effect.withFiber(({ context }) => {
     const leases = leasesOf.get(store) ?? new Leases()
     leasesOf.set(store, leases)
     const shared = leases.open.get(ttlMs) ?? new SharedLease(store, ttlMs, leases, context)
     return Effect.flatMap(shared.enter, (hasEntered) => hasEntered ? Effect.succeed(shared) : enter(store, ttlMs))
-  })
+  }))
