@@ -12,10 +12,12 @@ import * as Schema from "effect/Schema"
 import { stat } from "node:fs"
 import { readdir } from "node:fs/promises"
 import { deflate, deflateSync } from "node:zlib"
+import { vi } from "vitest"
 import * as JobQueue from "../../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
+import { unwatched } from "../../src/services/time/WatchedClock.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { shop } from "./shop.ts"
 
@@ -42,6 +44,25 @@ const defectOf = (check: Effect.Effect<unknown, unknown>) =>
   Effect.map(Effect.flip(Effect.sandbox(check)), (cause) => String(Cause.squash(cause)))
 
 describe("checkService finds bugs", { tags: "slow" }, () => {
+  it.effect("one warning names the queue of a workflow whose request outside of steps is interrupted", () =>
+    Effect.gen(function*() {
+      const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
+      yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
+      const jobs = JobQueue.make({ name: "jobs", payload: Schema.Int })
+      const ask = Effect.timeoutOption(unwatched(Effect.sleep("90 seconds")), "2 minutes")
+      const work = Effect.flatMap(
+        jobs,
+        (queue) => queue.workflow((_, job) => Effect.all([ask, job.waitFor("paid")], { concurrency: 2 }))
+      )
+      yield* Simulation.checkService({
+        ...plain,
+        layer: () => Layer.effectDiscard(Effect.forkScoped(work)),
+        request: (_, { id }) => Effect.flatMap(jobs, (queue) => queue.add(id))
+      }, { ...brief, seeds: 2, faultyMs: 500, kinds: [], settleMs: 70_000 })
+      assert.lengthOf(warn.mock.calls, 1)
+      assert.match(String(warn.mock.calls[0]), /queue "jobs" leaves to wait.*may then time out/)
+    }))
+
   it.effect("an email after the commit is lost through one kill, and the seed repeats that", () =>
     Effect.gen(function*() {
       const options = { size: 1, faultyMs: 5000, settleMs: 0, kinds: ["KillAfterWrite"] } as const

@@ -42,6 +42,8 @@ export interface TestHooks {
   readonly holding?: (holding: Holding) => Effect.Effect<void, never, Scope.Scope>
   /** Tells a simulation that the program has a scheduled job. */
   readonly scheduled?: (name: string, times: Timetable) => void
+  /** Shows a test a mistake of its program that production only logs, because tests hide logs. */
+  readonly warn?: (text: string) => void
   /** Replaces the process id and the name of the machine. */
   readonly host?: { readonly pid: number; readonly name: string }
   /**

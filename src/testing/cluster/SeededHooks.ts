@@ -16,6 +16,15 @@ const uuidOf = (draws: Draws): string => {
   return `${hex(8)}-${hex(4)}-4${hex(3)}-8${hex(3)}-${hex(8)}${hex(4)}`
 }
 
+/** Returns a function that prints each text once, with `process.emitWarning`. */
+export const warningOnce = (): (text: string) => void => {
+  const said = new Set<string>()
+  return (text) => {
+    if (!said.has(text)) process.emitWarning(text)
+    said.add(text)
+  }
+}
+
 /**
  * Returns hooks that take their ids and random numbers from `draws`, and skip no idle time. `pid`
  * tells the simulated programs of one test apart.
@@ -27,6 +36,7 @@ export const seededHooks = (draws: Draws, pid = 1): TestHooks.TestHooks => {
     uuid: () => uuidOf(draws),
     random: Effect.sync(() => draws.unit()),
     serial: () => serial++,
+    warn: warningOnce(),
     host: { pid, name: "test" }
   }
 }

@@ -12,7 +12,7 @@ import type { TestHooks, Timetable } from "../../services/time/TestHooks.ts"
 import { propertiesOf } from "../../support/Properties.ts"
 import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import * as ServerProgram from "../cluster/Program.ts"
-import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
+import { seededClient, seededHooks, warningOnce } from "../cluster/SeededHooks.ts"
 import * as ServerOptions from "../cluster/ServerOptions.ts"
 import { optionsText } from "../simulation/ReplayText.ts"
 import { withAimed } from "./AimedPlan.ts"
@@ -176,7 +176,13 @@ const scaleOf = ({ faultyMs = 10_000, kinds: wanted = kinds, programs, size }: S
 })
 
 const run = Effect.fnUntraced(
-  function*<W, S>(service: Service<W, S>, plan: Plan, limits: Limits, layers: TestedLayers) {
+  function*<W, S>(
+    service: Service<W, S>,
+    plan: Plan,
+    limits: Limits,
+    layers: TestedLayers,
+    warn: (text: string) => void
+  ) {
     const { node, prepare: migrating, stateMachine } = yield* ServerProgram.make({
       ...service,
       size: plan.size,
@@ -192,6 +198,7 @@ const run = Effect.fnUntraced(
       client: (make, draws, name) => {
         const hooks: TestHooks = {
           ...seededHooks(draws.fork(), ++pid),
+          warn,
           holding: session.activity.holdingOf(name),
           scheduled: (job, times) => schedules.set(job, times)
         }
@@ -237,6 +244,7 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   const { firstSeed = 1, seeds = 10, settleMs = 60_000 } = options
   const wanted: ReadonlyArray<Kind> = options.kinds ?? kinds
   const atAnyTime = wanted.filter((_tag): _tag is Common => !_tag.endsWith("Write") && !isAimed({ _tag }))
+  const warn = warningOnce()
   const runSeed = (seed: number, startMs?: number, keep = options.keep, requestsMax = Infinity) => {
     const plan = withAimed(
       planOf(seed, ["the service"], { scale: scaleOf(options), kinds: atAnyTime }),
@@ -248,7 +256,8 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
       service,
       { ...plan, faults, epochMs: startMs ?? plan.epochMs },
       { settleMs, requestsMax },
-      testedLayers(options)
+      testedLayers(options),
+      warn
     )
   }
   const fail = (report: Report, warning = "") => {

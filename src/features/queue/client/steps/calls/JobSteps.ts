@@ -32,6 +32,7 @@ import * as History from "../records/History.ts"
 import { type StepError, StepJournal } from "../records/StepJournal.ts"
 import type { StepWorker } from "../records/WorkerSteps.ts"
 import { CallScope, type RunOfScopes, type ScopeRules, type StepWork, Within } from "./CallScope.ts"
+import { warnOnLeaving } from "./LeaveWarnings.ts"
 import { MessageWaits } from "./MessageWaits.ts"
 
 /** The rules in which `workflow` differs from `work`. */
@@ -79,12 +80,6 @@ interface Calling {
 interface Reports {
   readonly pending: Effect.Effect<void> | undefined
 }
-
-const lateTimers =
-  "has a timer that fires again and again beside a wait, and now fires less often; put it into a step, or use job.sleep"
-
-const cutRequest =
-  "leaves to wait, and interrupts a slow effect outside of steps, which may then time out; put that effect into a step"
 
 export class JobSteps implements RunOfScopes {
   readonly worker: StepWorker
@@ -139,8 +134,8 @@ export class JobSteps implements RunOfScopes {
   /** True if `evict` has ended the run. */
   isEvicted = false
   /**
-   * True once two calls were open at the same time, or the job has left its worker while a timer of
-   * the handler was pending.
+   * True once two calls were open at the same time, or the job has left its worker while a timer or
+   * a forked request of the handler was pending. `LeaveWarnings.ts` warns of the last two.
    */
   hasOverlap = false
   host: Host = {
@@ -404,14 +399,12 @@ export class JobSteps implements RunOfScopes {
     const lines = this.journal.takeLines()
     if (lines !== undefined) return Effect.as(this.journal.write(lines), true)
     const timer = waits.at(-1)?.timer
-    this.hasOverlap ||= timer !== undefined
-    const cutsRequest = timer !== undefined && this.root.sequencer.timers.requests.untilMs > -Infinity
-    const warning = cutsRequest
-      ? Effect.logWarning(`${this.title} ${cutRequest}`)
-      : timer === "Late"
-      ? this.worker.steps.warnOnce(lateTimers)
-      : Effect.void
-    return Effect.flatMap(warning, () => isPausing ? this.evict(waits) : this.suspend(waits))
+    const { requests } = this.root.sequencer.timers
+    this.hasOverlap ||= timer !== undefined || requests.hasForkedRequest
+    return Effect.flatMap(
+      warnOnLeaving(this, requests, timer),
+      () => isPausing ? this.evict(waits) : this.suspend(waits)
+    )
   }
 
   #staysForPause(): boolean {

@@ -34,6 +34,7 @@ export class Requests {
   readonly #clock: LeaderClock
   readonly #fibers = new Map<AnyFiber, { sinceMs: number; hasForked: boolean }>()
   #started = 0
+  #handler: AnyFiber | undefined
   /** The fibers that are in a call or wait for a timer. */
   readonly #known = new Set<AnyFiber>()
 
@@ -47,10 +48,22 @@ export class Requests {
    */
   get untilMs(): number {
     let latestMs = -Infinity
-    for (const [fiber, { hasForked, sinceMs }] of this.#fibers) {
-      if (!hasForked && !this.#known.has(fiber)) latestMs = Math.max(latestMs, sinceMs)
+    for (const [fiber, { sinceMs }] of this.#fibers) {
+      if (this.#isRequest(fiber)) latestMs = Math.max(latestMs, sinceMs)
     }
     return latestMs + requestStayMs
+  }
+
+  /**
+   * True if a request is open in a fiber that the handler has started, as in a race. The handler's
+   * own fiber doesn't count, because it may only be joining a wait that it has forked.
+   */
+  get hasForkedRequest(): boolean {
+    return [...this.#fibers.keys()].some((fiber) => fiber !== this.#handler && this.#isRequest(fiber))
+  }
+
+  #isRequest(fiber: AnyFiber): boolean {
+    return this.#fibers.get(fiber)?.hasForked === false && !this.#known.has(fiber)
   }
 
   /** Runs a call or a timer, and keeps its fiber from counting as a request meanwhile. */
@@ -94,6 +107,7 @@ export class Requests {
 
   #add(fiber: AnyFiber): void {
     this.#started++
+    this.#handler ??= fiber
     this.#fibers.set(fiber, { sinceMs: this.#clock.elapsedMs, hasForked: false })
     fiber.addObserver(() => this.#fibers.delete(fiber))
   }

@@ -10,37 +10,9 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../../../../src/features/coordination/Lock.ts"
-import * as JobQueue from "../../../../../../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../../../../../../src/layers/kv/KeyValueClient.ts"
-import { unwatched } from "../../../../../../src/services/time/WatchedClock.ts"
 import * as TestCluster from "../../../../../../src/testing/TestCluster.ts"
-
-type Task = Effect.Effect<unknown, unknown, KeyValueClient>
-
-const start = Effect.fnUntraced(
-  function*(handler: (job: JobQueue.WorkflowJob, step: (name: string, ms?: number) => Task) => Task) {
-    const jobs = yield* JobQueue.make<string, unknown>({ name: "jobs", keep: "9 days", attempts: 2 })
-    const done: Array<string> = []
-    let runs = 0
-    yield* Effect.forkScoped(jobs.workflow((_, job) => {
-      runs++
-      return handler(job, (name, ms = 0) => job.step(name, Effect.delay(Effect.sync(() => done.push(name)), ms)))
-    }))
-    yield* jobs.add("", { id: "a" })
-    const stateAfter = (ms: number) =>
-      Effect.andThen(TestClock.adjust(ms), Effect.map(jobs.get("a"), (job) => Option.getOrThrow(job).state))
-    return { done, jobs, runs: () => runs, stateAfter }
-  }
-)
-
-const simulated = <A, E, R>(test: Effect.Effect<A, E, R>) =>
-  test.pipe(
-    Effect.scoped,
-    Effect.provide(TestCluster.layer({ seed: 1, size: 1 })),
-    Effect.provideService(References.MinimumLogLevel, "None")
-  )
-
-const hour = 3_600_000
+import { hour, read, simulated, start, type Task } from "../workflowJob.ts"
 
 it.effect("no timeout overtakes a stored payment", () =>
   simulated(Effect.gen(function*() {
@@ -168,8 +140,6 @@ it.effect("a replay sees the present time", () =>
     assert.deepStrictEqual([yield* stateAfter(hour + 5000), hours], ["completed", [0, 1]])
   })))
 
-const read = unwatched(Effect.sleep(3000))
-
 it.effect.each(["wait", "timer"])(
   "a deadline that was met stays met while a replay reads, before a %s",
   (next) =>
@@ -198,24 +168,6 @@ it.effect.each([[0, 30_000], [0, hour], [8000, 5000], [60_000, 5000]] as const)(
         return Effect.all([job.sleep("grace", 600_000), check], { concurrency: 2 })
       })
       assert.deepStrictEqual([yield* stateAfter(100_000), done], ["delayed", ["Some"]])
-    }))
-)
-
-it.effect.each([[40_000, "Some", false], [90_000, "None", true]] as const)(
-  "a request of %i ms beside two waits gets its answer, or a warning",
-  ([ms, result, warns]) =>
-    simulated(Effect.gen(function*() {
-      const lines: Array<string> = []
-      const { done, stateAfter } = yield* start((job, step) => {
-        const request = Effect.timeoutOption(unwatched(Effect.sleep(ms)), 120_000)
-        const check = Effect.flatMap(request, ({ _tag }) => step(_tag))
-        return Effect.all([job.waitFor("paid"), job.waitFor("packed"), check], { concurrency: 3 })
-      }).pipe(
-        Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])),
-        Effect.provideService(References.MinimumLogLevel, "Warn")
-      )
-      assert.deepStrictEqual([yield* stateAfter(200_000), done], ["delayed", [result]])
-      assert.strictEqual(lines.join().includes("may then time out"), warns)
     }))
 )
 
