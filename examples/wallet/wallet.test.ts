@@ -50,4 +50,10 @@ it.effect("the old client works throughout the deployment, and the new one pays 
 it.effect("no account is overdrawn under random faults and deployments", () =>
   Simulation.check(WalletLive, {
     invariant: ({ accounts }) => HashMap.every(accounts, ({ balance }) => balance >= 0)
-  }, { firstSeed: 2, seeds: 1, previous: { machine: EarlierLive } }))
+  }, {
+    firstSeed: 2,
+    seeds: 1,
+    previous: { machine: EarlierLive },
+    // Clients of versions 1 and 2 have no keys, so their callers must not repeat these calls.
+    allowMissingKeys: ["Deposit", "Withdraw"]
+  }))

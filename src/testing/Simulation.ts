@@ -378,6 +378,11 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
    */
   readonly previous?: P
   /**
+   * The procedures that older clients may call without their idempotency key, because no caller
+   * repeats those calls. The check warns of any other such procedure.
+   */
+  readonly allowMissingKeys?: ReadonlyArray<string>
+  /**
    * The number of seeds, 10 by default; each takes some tenths of a second. The first is
    * `firstSeed`, 1 by default.
    */
@@ -455,9 +460,9 @@ export const check = <
   options: CheckOptions<Partial<Previous<S0, C0, R0, Q0, A0>> & { readonly machine: object }> = {}
 ): Effect.Effect<Hunted, SimulationFailed> =>
   Effect.gen(function*() {
-    const { firstSeed = 1, picture, previous, seeds = 10, ...overrides } = options
-    const names = { ...overrideNames, firstSeed: true, picture: true, previous: true, seeds: true } as const
-    KnownOptions.check<Omit<typeof options, "extend">>(options, names, "a simulation")
+    const { allowMissingKeys = [], firstSeed = 1, picture, previous, seeds = 10, ...overrides } = options
+    const names = { allowMissingKeys: true, firstSeed: true, picture: true, previous: true, seeds: true } as const
+    KnownOptions.check<Omit<typeof options, "extend">>(options, { ...overrideNames, ...names }, "a simulation")
     const file = picture === undefined ? {} : { file: picture }
     const replayOf = (changed: CheckOptions) =>
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
@@ -465,10 +470,12 @@ export const check = <
     const untested = new UntestedCommands(machine)
     const hazards = new Hazards(machine)
     const made = workloadOf(hazards.watched, untested.observing(workload))
-    const deployment = previous === undefined ? undefined : DeploymentWorkload.workloadOf(
-      DerivedRequests.complete(previous?.machine, previous) as Previous,
-      { ...workload, machine } as DeploymentWorkload.Changed
-    )
+    const deployed = previous === undefined
+      ? undefined
+      : DerivedRequests.complete(previous?.machine, previous) as Previous
+    const deployment = deployed === undefined
+      ? undefined
+      : DeploymentWorkload.workloadOf(deployed, { ...workload, machine } as DeploymentWorkload.Changed)
     // The run that tests a rolling deployment has no simulated operator, who could remove the last
     // server with the previous program and so make the rollback impossible. The run also leaves out
     // `SessionClient`, a simulated client that expects a log entry for each answer. `RaftClient`
@@ -490,6 +497,7 @@ export const check = <
       yield* Effect.yieldNow
     }
     if (seeds > 0) untested.warn()
+    hazards.checkOlderClients(workload.command, deployed, allowMissingKeys)
     hazards.warn()
     if (picture !== undefined && seeds > 0) {
       const seed = firstSeed + seeds - 1

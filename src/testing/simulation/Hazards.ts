@@ -10,11 +10,13 @@ import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
 import * as KeyedTimers from "../../services/machine/keys/KeyedTimers.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { inexact, type Survey, surveying } from "../../services/machine/state/StateContent.ts"
-import { type Definition, definitionsOf } from "../../services/machine/typed/Definition.ts"
+import { type Chain, type Definition, definitionsOf } from "../../services/machine/typed/Definition.ts"
 import type { Machine, Reducer } from "../../services/StateMachine.ts"
 import { attempted } from "../history/Replay.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
+import { type DrawCommand, withoutKeys } from "../versions/AddedKeys.ts"
+import type { Previous } from "./DeploymentWorkload.ts"
 
 /**
  * The `Math` functions whose last digit depends on the JavaScript engine. Servers that use them in
@@ -132,6 +134,11 @@ const watching = <S, C, R, Q, A>(
   }
 }
 
+const missingKeys = (tags: ReadonlyArray<string>, clients: string): string =>
+  `clients of ${clients} call ${tags.join(" and ")} without an idempotency key, so a repeated call runs again. `
+  + "Let no caller repeat such a call until all servers and its own program have the key. "
+  + `Then give the check the option allowMissingKeys: ${JSON.stringify(tags)}`
+
 export class Hazards<S, C, R, Q, A> {
   /**
    * The newest version of the machine. Its `reducer`, which computes the expected answers, is
@@ -140,12 +147,15 @@ export class Hazards<S, C, R, Q, A> {
   readonly watched: Machine<S, C, R, Q, A>
   /** The first finding of each kind. */
   readonly #found = new Map<string, string>()
+  readonly #note: Note = (kind, text) => void (this.#found.has(kind) || this.#found.set(kind, text()))
+  readonly #chain: Chain | undefined
 
   constructor(tested: TestedMachine<S, C, R, Q, A>) {
-    const note: Note = (kind, text) => void (this.#found.has(kind) || this.#found.set(kind, text()))
+    const note = this.#note
     const machine = machineOf(tested)
     const newest = newestOf(machine)
     const chain = definitionsOf(machine)
+    this.#chain = chain
     this.watched = chain ? { ...newest, reducer: watching(newest.reducer, Arr.lastNonEmpty(chain), note) } : newest
     const type = chain && nodeTypeIn(Arr.lastNonEmpty(chain))
     if (type !== undefined) note("nodeType", () => `a command has a ${type}, ${problems.nodeType}`)
@@ -157,6 +167,23 @@ export class Hazards<S, C, R, Q, A> {
         `version ${version} has no number, so the commands of a client with its definition count as those of `
         + `version 1, and are converted. Add "version: ${version}" to it`
     )
+  }
+
+  /**
+   * Looks for older clients that send a command without its idempotency key: those of the
+   * `previous` program, and those of each earlier version that the machine still contains.
+   */
+  checkOlderClients(command: DrawCommand, previous: Previous | undefined, allowed: ReadonlyArray<string>): void {
+    const chain = this.#chain
+    if (chain === undefined) return
+    const newest = Arr.lastNonEmpty(chain).version
+    const deployed = previous && definitionsOf(machineOf(previous.machine))?.slice(-1)
+    const generators = previous === undefined ? [command] : [command, previous.command]
+    for (const client of [...deployed ?? [], ...chain.slice(0, -1)]) {
+      const tags = withoutKeys(client, chain, generators).filter((tag) => !allowed.includes(tag))
+      const clients = client.version === newest ? "the previous program" : `version ${client.version}`
+      if (tags.length > 0) this.#note(`keys of ${clients}`, () => missingKeys(tags, clients))
+    }
   }
 
   /**

@@ -1,5 +1,5 @@
 /** A simulation warns of the mistakes that servers accept, and of nothing in a healthy machine. */
-import { assert, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
 import * as Schema from "effect/Schema"
@@ -7,6 +7,7 @@ import { vi } from "vitest"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import type { TestedMachine } from "../../../src/testing/rules/TestedMachine.ts"
 import * as Simulation from "../../../src/testing/Simulation.ts"
+import { following, keyed, type Release, release, unkeyed } from "../../services/machine/keys/releases.ts"
 
 const warningsOf = Effect.fn(function*<S, C>(machine: TestedMachine<S, C | number, void, void, void>) {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
@@ -90,3 +91,67 @@ it.effect("warns of nothing in a healthy machine or plain object, and restores M
     assert.deepStrictEqual([yield* warningsOf(typed), yield* warningsOf(plain)], [[], []])
     assert.strictEqual(Math.pow, pow)
   }))
+
+describe("older clients without an idempotency key", () => {
+  const keyWarningsOf = Effect.fn(
+    function*(machine: Release, previous?: Release, allowMissingKeys: Array<string> = []) {
+      const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
+      yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
+      const command = () => ({ _tag: "Tip", order: "a", cents: 1 })
+      const options = { seeds: 1, size: 1, faultyMs: 100, ...previous && { previous: { machine: previous, command } } }
+      yield* Simulation.check(machine, { command }, { ...options, allowMissingKeys })
+      return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
+    },
+    Effect.scoped
+  )
+
+  const Tip = unkeyed("Tip")
+  const before = release({ commands: [Tip, unkeyed("Pay")] })
+  const after = release({ commands: [Tip, keyed("Pay")] })
+  const added = following(before, { commands: [Tip, keyed("Pay")] })
+  const renamed = (previous: Release, rename: () => string) =>
+    following(previous, {
+      commands: [Tip, keyed("Charge")],
+      convert: (old) => Reflect.get(old, "_tag") === "Pay" ? { ...old, _tag: rename() } : old as never
+    })
+
+  it.effect.each(
+    [
+      ["version 1 call Pay", "an upgrade adds the key", added, undefined],
+      ["version 1 call Pay", "its deployment is tested too", added, before],
+      ["version 1 call Charge", "a conversion makes a keyed command", renamed(before, () => "Charge"), undefined],
+      ["the previous program call Pay", "a release of the same version adds the key", after, before]
+    ] as const
+  )(
+    "warns that clients of %s without one, if %s",
+    ([text, , machine, previous]) =>
+      Effect.map(keyWarningsOf(machine, previous), (found) => {
+        assert.lengthOf(found, 1)
+        assert.include(found[0], `clients of ${text} without an idempotency key, so a repeated call runs again. Let`)
+      })
+  )
+
+  it.effect("warns only of the procedures that allowMissingKeys leaves out", () =>
+    Effect.gen(function*() {
+      assert.include((yield* keyWarningsOf(added, undefined, ["Tip"])).join(), `allowMissingKeys: ["Pay"]`)
+      assert.deepStrictEqual(yield* keyWarningsOf(added, before, ["Pay"]), [])
+    }))
+
+  const refuse = (): never => {
+    throw new Error("update this client")
+  }
+
+  it.effect.each(
+    [
+      ["the key stays", following(after, { commands: [Tip, keyed("Pay")] }), after],
+      ["a keyed command is converted", renamed(after, () => "Charge"), undefined],
+      ["the conversion refuses the command", renamed(before, refuse), undefined],
+      ["a release adds a procedure with a key", after, release({ commands: [Tip] })],
+      ["a version adds one", following(before, { commands: [Tip, unkeyed("Pay"), keyed("Charge")] }), undefined]
+    ] as const
+  )(
+    "warns of nothing if %s",
+    ([, machine, previous]) =>
+      Effect.map(keyWarningsOf(machine, previous), (found) => assert.deepStrictEqual(found, []))
+  )
+})
