@@ -24,6 +24,7 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "./AccessControl.ts"
 import * as Errors from "./Errors.ts"
 import { sqlBodyBytesMax } from "./Limits.ts"
+import { failureHeader } from "./MachinesApi.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "./Responses.ts"
 
 interface Options {
@@ -128,7 +129,9 @@ const toNotFound = Effect.fnUntraced(function*(request: Request, leader: string,
   })
 })
 
-const callsProcedure = ({ method, url }: Request): boolean =>
+/** Returns true if a call of a procedure got a 404 that is not the procedure's own error. */
+const missesProcedure = ({ method, url }: Request, { headers, statusCode }: IncomingMessage): boolean =>
+  statusCode === 404 && headers[failureHeader] === undefined &&
   method === "POST" && /^\/v1\/machines\/[^/?]+\/[^/?]+(?:\?|$)/.test(url)
 
 type Place = { readonly _tag: "Here" } | { readonly _tag: "Leader"; readonly id: string; readonly url: string }
@@ -222,7 +225,7 @@ const answerAtLeader = <E, R>(
         const sent = yield* Effect.result(
           Effect.raceFirst(options.members.sendKept(message), replaced(options, place.id))
         )
-        if (sent._tag === "Success" && sent.success.statusCode === 404 && callsProcedure(request)) {
+        if (sent._tag === "Success" && missesProcedure(request, sent.success)) {
           return yield* toNotFound(request, place.id, sent.success)
         }
         if (sent._tag === "Success" && sent.success.statusCode !== 307) return toAnswer(request, sent.success)

@@ -125,8 +125,9 @@ describe("a follower's HTTP API", () => {
   it.live("says that the leader must be upgraded if it lacks the routes of machines", () =>
     Effect.gen(function*() {
       let message = "there is no route for POST here; see /openapi.json"
+      let headers = {}
       const leader = yield* listen(Http.createServer((_, response) => {
-        response.writeHead(404, { "content-type": "application/json" })
+        response.writeHead(404, { "content-type": "application/json", ...headers })
         response.end(JSON.stringify({ _tag: "NotFound", message, outcome: "not-applied" }))
       }))
       const node = FakeNode.make("n2")
@@ -134,7 +135,7 @@ describe("a follower's HTTP API", () => {
       const route = HttpRouter.add("POST", "/v1/machines/door/Enter", HttpServerResponse.empty({ status: 307 }))
       const gateway = Gateway.layer({ node: node.service, urlOf: () => leader, tls: undefined, forwardAll: false })
       const url = yield* FakeNode.serve(node, Layer.provideMerge(route, gateway))
-      const call = (headers = {}) => send(`${url}/v1/machines/door/Enter`, "POST", bytes("{}"), headers)
+      const call = (session = {}) => send(`${url}/v1/machines/door/Enter`, "POST", bytes("{}"), session)
 
       const reply = yield* call()
       assert.deepStrictEqual([reply.status, json(reply)], [404, {
@@ -148,6 +149,13 @@ describe("a follower's HTTP API", () => {
       const other = yield* call()
       assert.strictEqual(other.headers["content-type"], "application/json")
       assert.deepStrictEqual([other.status, json(other)], [404, { _tag: "NotFound", message, outcome: "not-applied" }])
+
+      // A procedure's own error can have this status and any message.
+      message = "there is no route for a bicycle"
+      headers = { "titan-failure": "typed" }
+      const own = yield* call()
+      assert.include(json(own), { message })
+      assert.strictEqual(own.headers["titan-failure"], "typed")
     }))
 
   it.live("asks for each new connection, and tries again after one was refused", () =>
