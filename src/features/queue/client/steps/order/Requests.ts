@@ -18,6 +18,13 @@ import type { LeaderClock } from "../../LeaderClock.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
+interface Tracked {
+  sinceMs: number
+  hasForked: boolean
+  /** The fiber that has started this one. It is known only if this one began to run at once. */
+  readonly parent: AnyFiber | undefined
+}
+
 type Watching = Tracer.Tracer & { readonly unwatched?: Tracer.Tracer }
 
 /**
@@ -32,9 +39,10 @@ export const unwatchedIn = <R>(context: Context.Context<R>): Context.Context<R> 
 
 export class Requests {
   readonly #clock: LeaderClock
-  readonly #fibers = new Map<AnyFiber, { sinceMs: number; hasForked: boolean }>()
+  readonly #fibers = new Map<AnyFiber, Tracked>()
   #started = 0
   #handler: AnyFiber | undefined
+  #running: AnyFiber | undefined
   /** The fibers that are in a call or wait for a timer. */
   readonly #known = new Set<AnyFiber>()
 
@@ -56,10 +64,12 @@ export class Requests {
 
   /**
    * True if a request is open in a fiber that the handler has started, as in a race. The handler's
-   * own fiber doesn't count, because it may only be joining a wait that it has forked.
+   * own fiber doesn't count, because it may only be joining a wait that it has forked. The same
+   * goes for any other parent of a running fiber, such as the holder of a lock.
    */
   get hasForkedRequest(): boolean {
-    return [...this.#fibers.keys()].some((fiber) => fiber !== this.#handler && this.#isRequest(fiber))
+    const parents = new Set([this.#handler, ...Array.from(this.#fibers.values(), ({ parent }) => parent)])
+    return [...this.#fibers.keys()].some((fiber) => !parents.has(fiber) && this.#isRequest(fiber))
   }
 
   #isRequest(fiber: AnyFiber): boolean {
@@ -97,10 +107,15 @@ export class Requests {
       context: (operation, fiber) => {
         if (!this.#fibers.has(fiber) && fiber.getRef(Clock.Clock) === clock) this.#add(fiber)
         const started = this.#started
-        const next = tracer.context ? tracer.context(operation, fiber) : operation["~effect/Effect/evaluate"](fiber)
-        const state = this.#fibers.get(fiber)
-        if (state !== undefined) state.hasForked = this.#started > started
-        return next
+        const outer = this.#running
+        this.#running = fiber
+        try {
+          return tracer.context ? tracer.context(operation, fiber) : operation["~effect/Effect/evaluate"](fiber)
+        } finally {
+          this.#running = outer
+          const state = this.#fibers.get(fiber)
+          if (state !== undefined) state.hasForked = this.#started > started
+        }
       }
     }
   }
@@ -108,7 +123,7 @@ export class Requests {
   #add(fiber: AnyFiber): void {
     this.#started++
     this.#handler ??= fiber
-    this.#fibers.set(fiber, { sinceMs: this.#clock.elapsedMs, hasForked: false })
+    this.#fibers.set(fiber, { sinceMs: this.#clock.elapsedMs, hasForked: false, parent: this.#running })
     fiber.addObserver(() => this.#fibers.delete(fiber))
   }
 }

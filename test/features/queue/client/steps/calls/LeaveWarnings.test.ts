@@ -36,17 +36,20 @@ it.effect.each([[40_000, "Some", false], [90_000, "None", true]] as const)(
     }))
 )
 
-it.effect("a request that races against waits loses, with a warning", () =>
-  simulated(Effect.gen(function*() {
-    const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
-      const rivals = [Effect.as(read, "answer"), Effect.as(job.sleep("deadline", 120_000), "late")]
-      return Effect.flatMap(Effect.raceAllFirst([...rivals, Effect.as(job.waitFor("cancel"), "cancel")]), step)
-    })
-    assert.deepStrictEqual([yield* stateAfter(200_000), done], ["completed", ["late"]])
-    assert.deepStrictEqual(warnsOf("loses any race"), [true, true])
-  })))
+it.effect.each([read, Lock.withLock("order", () => read)])(
+  "request %# loses a race against waits, with a warning",
+  (request) =>
+    simulated(Effect.gen(function*() {
+      const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
+        const rivals = [Effect.as(request, "answer"), Effect.as(job.sleep("deadline", 120_000), "late")]
+        return Effect.flatMap(Effect.raceAllFirst([...rivals, Effect.as(job.waitFor("cancel"), "cancel")]), step)
+      })
+      assert.deepStrictEqual([yield* stateAfter(200_000), done], ["completed", ["late"]])
+      assert.deepStrictEqual(warnsOf("loses any race"), [true, true])
+    }))
+)
 
-it.effect.each(["race", "forEach", "join", "lock", "reports"] as const)(
+it.effect.each(["race", "forEach", "join", "lock", "locks", "reports"] as const)(
   "a job whose requests are in steps leaves without a warning of them: %s",
   (shape) =>
     simulated(Effect.gen(function*() {
@@ -57,6 +60,7 @@ it.effect.each(["race", "forEach", "join", "lock", "reports"] as const)(
           forEach: Effect.forEach(["a", "b", "c"], nap, { concurrency: 2 }),
           join: Effect.flatMap(Effect.forkChild(nap("a")), (fiber) => Effect.andThen(step("pay"), Fiber.join(fiber))),
           lock: Lock.withLock("order", () => nap("a")),
+          locks: Effect.forEach(["a", "b"], (name) => Lock.withLock(name, () => nap(name)), { concurrency: 2 }),
           reports: Effect.all([nap("a"), job.log("begun"), job.progress(1)], { concurrency: 3 })
         }
         return handlers[shape]
