@@ -21,3 +21,7 @@ export const replaceOutcome = (message: string, prefix: string): string =>
  * may still be applied after that read.
  */
 export const safeRepeat = "repeat it only if it has an idempotency key, a condition or a unique id"
+
+/** The advice that ends the message of `OutcomeUnknown` over HTTP. */
+export const unconfirmedAdvice: string = ". It may still take effect, even after a read that doesn't show it, "
+  + `so ${safeRepeat}, or with the same number in its session`

@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import * as EntryLimit from "../../domain/EntryLimit.ts"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"
-import { safeRepeat, withoutOutcome } from "./OutcomePrefix.ts"
+import { safeRepeat, unconfirmedAdvice, withoutOutcome } from "./OutcomePrefix.ts"
 import * as Refusal from "./Refusal.ts"
 
 /**
@@ -137,8 +137,7 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
  * The message of `OutcomeUnknown` over HTTP. It has no details, because a program's own routes send
  * it to their clients too.
  */
-const unconfirmed = "the request was not confirmed in time. It may still take effect, even after a read that doesn't "
-  + `show it, so ${safeRepeat}, or with the same number in its session`
+const unconfirmed = `the request was not confirmed in time${unconfirmedAdvice}`
 
 /**
  * The server accepted the command, but its outcome is unknown: it may have been applied, may still

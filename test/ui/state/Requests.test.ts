@@ -7,6 +7,7 @@ import {
   subscribe,
   token
 } from "../../../src/ui/dashboard/state/Requests.ts"
+import { outcomeUnknown } from "../../layers/httpRequests.ts"
 
 class Page extends EventTarget {
   hidden = false
@@ -146,4 +147,8 @@ it("doesn't know the outcome of a change if the connection is lost within the an
   const error = await json("v1/txn", "POST", {}).catch((thrown: unknown) => thrown)
   assert(error instanceof RequestFailed)
   assert.strictEqual(error.outcome, "unknown")
+})
+
+it("leaves the advice on repeating out of a reason, because each dialog gives its own", () => {
+  assert.strictEqual(new RequestFailed(504, outcomeUnknown).reason, "the request was not confirmed in time")
 })

@@ -93,7 +93,5 @@ export const PreviewText = ({ asked, change, situation }: {
 /** Says whether a change that failed may have been made. */
 export const failureText = (error: RequestFailed): string =>
   error.outcome === "unknown"
-    ? `It is unknown whether the change was made: ${
-      withoutOutcome(error.message, "unknown")
-    }. Look at the list of members in a moment. You can also repeat the change; that does no harm.`
+    ? `It is unknown whether the change was made: ${error.reason}. Look at the list of members in a moment. You can also repeat the change; that does no harm.`
     : `The change was not made: ${reasonOf(error)}.`

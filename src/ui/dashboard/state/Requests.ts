@@ -3,7 +3,7 @@
  * API at `/v1`, but the server forwards requests to the leader if necessary.
  */
 import { databaseReason } from "../../../features/sql/model/ReleasedTexts.ts"
-import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
+import { unconfirmedAdvice, withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import * as Connection from "./Connection.ts"
 
 /** An answer that is an error. `outcome` says whether a change may have been made. */
@@ -32,10 +32,10 @@ export class RequestFailed extends Error {
 
   /**
    * The message without the note on whether the request took effect. It is for sentences that state
-   * the outcome themselves.
+   * the outcome themselves, and say whether the request may be repeated.
    */
   get reason(): string {
-    return withoutOutcome(withoutOutcome(this.message, "unknown"))
+    return withoutOutcome(withoutOutcome(this.message, "unknown")).replace(unconfirmedAdvice, "")
   }
 }
 
