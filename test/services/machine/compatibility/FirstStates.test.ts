@@ -106,6 +106,15 @@ describe("an initial state that doesn't fit its schema", () => {
       yield* cluster.restartWith("n1", program(owned(7, 1, "nobody"), name))
       assert.strictEqual(yield* read, `{"fee":5,"owner":"Ann"}`)
     }))
+
+  it.effect("can be corrected until the log has a command", () =>
+    Effect.gen(function*() {
+      const corrected = owned(7, 1, "Bob")
+      const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...program(owned(5)) })
+      yield* TestClock.adjust("2 seconds")
+      yield* cluster.restartWith("n1", program(corrected))
+      assert.strictEqual(yield* whileTimePasses(corrected.on(cluster.client).read()), `{"fee":7,"owner":"Bob"}`)
+    }))
 })
 
 it.effect.each([
