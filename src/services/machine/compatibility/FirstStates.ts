@@ -36,13 +36,15 @@ function* firstStatesOf(
   let isOpened = isOpen()
   let running = versions.running()
   for (const bytes of commands) {
+    // Skip the rest of the log, which may be long, as soon as it can have no further first state.
+    if (isOpened && running >= versions.newest) return
     const opening = !isOpened && NamedRequests.isOpening(bytes) ? NamedRequests.decodeOpening(bytes) : undefined
     if (opening?.name === name) {
       isOpened = true
       // An opening has no schema if its leader lacked version 1. The machine then begins later.
       if (opening.command !== undefined) yield opening
     }
-    const command = commandIn(bytes)
+    const command = running < versions.newest ? commandIn(bytes) : undefined
     const next = command && VersionEntries.decode(command)
     if (next === undefined || next.version <= running) continue
     running = next.version
