@@ -8,6 +8,7 @@ import { describe } from "../../services/machine/encoding/Reply.ts"
 import { allParts, findRepresentation } from "../../services/machine/encoding/SchemaLayout.ts"
 import * as KeyedCommands from "../../services/machine/keys/KeyedCommands.ts"
 import * as KeyedTimers from "../../services/machine/keys/KeyedTimers.ts"
+import { initialBytesMax } from "../../services/machine/Limits.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { inexact, type Survey, surveying } from "../../services/machine/state/StateContent.ts"
 import { type Chain, type Definition, definitionsOf } from "../../services/machine/typed/Definition.ts"
@@ -54,6 +55,10 @@ const problems = {
     + "Let the client put the value into the command, or compute it in a query",
   nodeType: "which versions of Node decode differently, so an updated server may compute another state. "
     + "Send it as a Schema.String, and convert it in a query or in the client",
+  unfitInitial: "doesn't fit the schema state, so servers may begin with different states, and a new cluster "
+    + "may take no commands. Correct initial, or the schema",
+  largeInitial: "is larger than 1 MiB, so the log can't hold it, and servers may begin with different states. "
+    + "Add the data by commands",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
     + "so the servers can run out of memory. Remove it from shrinks"
 }
@@ -66,6 +71,14 @@ const nodeTypeIn = ({ schemas }: Definition): string | undefined =>
   allParts(schemas.command.ast)
     .map((part) => findRepresentation(part)?.id?.replace("effect/schema/", ""))
     .find((name) => /^(URL|TimeZone|TimeZoneNamed|DateTimeZoned)$/.test(name ?? ""))
+
+/** Returns the reason why a cluster may be unable to pass this version's initial state on. */
+const initialProblemOf = ({ content, reducer, version }: Definition): string | undefined => {
+  const bytes = attempted(() => content.encode(reducer.initial, latestEncodings.initial))
+  if (bytes === undefined) return problems.unfitInitial
+  // The state of version 1 has no such limit, because the cluster's first snapshot holds it.
+  return version > 1 && bytes.length > initialBytesMax ? problems.largeInitial : undefined
+}
 
 /**
  * Limits how often a state is checked for data that a snapshot would lose. Each check subtracts the
@@ -159,6 +172,12 @@ export class Hazards<S, C, R, Q, A> {
     this.watched = chain ? { ...newest, reducer: watching(newest.reducer, Arr.lastNonEmpty(chain), note) } : newest
     const type = chain && nodeTypeIn(Arr.lastNonEmpty(chain))
     if (type !== undefined) note("nodeType", () => `a command has a ${type}, ${problems.nodeType}`)
+    // A log begins at version 1, and a machine without commands then goes straight to the newest.
+    for (const one of chain?.filter(({ version }, i) => version === 1 || i === chain.length - 1) ?? []) {
+      const problem = initialProblemOf(one)
+      const ofVersion = chain?.at(-1)?.version === 1 ? "" : ` of version ${one.version}`
+      if (problem !== undefined) note("initial", () => `the initial state${ofVersion} ${problem}`)
+    }
     const version = chain?.find(({ isUnnumbered }) => isUnnumbered)?.version
     if (version === undefined) return
     note(

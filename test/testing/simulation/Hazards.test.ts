@@ -54,6 +54,20 @@ const mistakes = {
   "3 passes isFullFor only because that throws RangeError": warningsOf(
     StateMachine.make({ ...sum, isFullFor: (n) => "x".repeat(-n) === "" })
   ),
+  "the initial state doesn't fit the schema state": warningsOf(
+    StateMachine.make({ ...sum, initial: NaN, apply: () => ({ state: 1, result: undefined }) })
+  ),
+  "the initial state of version 1 doesn't fit": warningsOf(StateMachine.upgrade(
+    StateMachine.make({ ...sum, initial: NaN }),
+    StateMachine.make({ ...sum, version: 2 })
+  )),
+  "the initial state of version 2 is larger than 1 MiB": warningsOf(StateMachine.make({
+    ...base,
+    version: 2,
+    state: Schema.String,
+    initial: "x".repeat(1 << 20),
+    apply: () => ({ state: "", result: undefined })
+  })),
   "version 2 has no number": warningsOf(StateMachine.upgrade(StateMachine.make(sum), StateMachine.make(sum)))
 }
 
