@@ -25,7 +25,6 @@ import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { CommandChecks, Stored } from "../interface/CommandChecks.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
-import { isTree } from "../state/StateContent.ts"
 import * as CommandGuard from "./CommandGuard.ts"
 import * as CommandLevels from "./CommandLevels.ts"
 import * as FirstStates from "./FirstStates.ts"
@@ -93,12 +92,14 @@ function* unappliedIn(
 }
 
 /**
- * Returns the noted initial state if the machine must begin with it. Only a state that its schema
- * refuses is noted as a tree. The first snapshot of a new cluster fails at such a state, so a
- * program may correct it until the log has a command.
+ * Returns the noted initial state if the machine must begin with it. The first snapshot of a new
+ * cluster fails at a state that its schema refuses, so a program may correct such a state until the
+ * log has a command.
  */
-const bindingInitial = (noted: Uint8Array | undefined, { entries, snapshot }: Recovered): Uint8Array | undefined =>
-  noted && isTree(noted) && snapshot.last.index === 0 && !entries.some(commandIn) ? undefined : noted
+const bindingInitial = ({ initial }: Format, noted: Uint8Array | undefined, log: Recovered): Uint8Array | undefined => {
+  const isUnused = log.snapshot.last.index === 0 && !log.entries.some(commandIn)
+  return isUnused && noted !== undefined && initial?.isNotedAsUnfit?.(noted) ? undefined : noted
+}
 
 /** Sets the machine to the state that this log began with, and returns that state. */
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
@@ -352,7 +353,8 @@ export const open = Effect.fnUntraced(function*<A>(
   const { last } = recovered.snapshot
   const lost = yield* lostPartSince(noted, reader)
   const first = reader.formatOf(1)
-  const initial = first && (yield* beginChecked(first, bindingInitial(noted?.initial, recovered), last.index === 0))
+  const initial = first &&
+    (yield* beginChecked(first, bindingInitial(first, noted?.initial, recovered), last.index === 0))
   // Restore before writing the notes. If the restore fails, the notes must still have the schema
   // with which the stored state was written.
   const restored = yield* refusing(restoring(machine, format, restore, lost))
