@@ -1,29 +1,32 @@
 /** Finds values that would take too long to encode or decode, or need too deep a stack. */
+import * as Redacted from "effect/Redacted"
 
 export interface Bounds {
   readonly valuesMax?: number
   readonly depthMax?: number
 }
 
-const isCollection = (value: object): value is Map<unknown, unknown> | Set<unknown> =>
-  value instanceof Map || value instanceof Set
-
 const isContainer = (value: object): boolean =>
-  Array.isArray(value) || isCollection(value) || Object.getPrototypeOf(value) === Object.prototype
+  Array.isArray(value) || value instanceof Map || value instanceof Set
+  || Object.getPrototypeOf(value) === Object.prototype
 
 const partsOf = (value: object): ReadonlyArray<unknown> => {
   if (Array.isArray(value)) return value
-  return isCollection(value) ? [...value.values()] : Object.values(value)
+  if (value instanceof Map) return [...value.keys(), ...value.values()]
+  if (value instanceof Set) return [...value]
+  if (Redacted.isRedacted(value)) return [Redacted.value(value)]
+  return value instanceof Error ? [value.cause, ...Object.values(value)] : Object.values(value)
 }
 
 /**
  * Returns true if `root` contains more values, or nests them deeper, than the bounds allow. Only
- * arrays, plain objects, maps and sets count. The search passes through instances of other classes
- * without counting their fields, because a caller sees a decimal or a date as one value.
+ * the values in arrays, plain objects, maps and sets count, because a caller sees a decimal or a
+ * date as one value. An instance of another class counts as two levels, because its schema needs
+ * about twice the stack.
  */
 export const exceeds = (root: unknown, { depthMax = Infinity, valuesMax = Infinity }: Bounds): boolean => {
   const open = [{ value: root, depth: 0 }]
-  // A cycle through a container reaches a bound, but a cycle of instances would reach none.
+  // A cycle of instances would never reach `valuesMax`.
   const instances = new Set<object>()
   let count = 0
   for (let next = open.pop(); next !== undefined; next = open.pop()) {
@@ -35,7 +38,7 @@ export const exceeds = (root: unknown, { depthMax = Infinity, valuesMax = Infini
     else instances.add(value)
     if (count > valuesMax || depth > depthMax) return true
     for (const part of parts) {
-      if (typeof part === "object") open.push({ value: part, depth: counts ? depth + 1 : depth })
+      if (typeof part === "object") open.push({ value: part, depth: depth + (counts ? 1 : 2) })
     }
   }
   return false

@@ -51,9 +51,9 @@ export const requestDepthMax = 1000
 /**
  * The most values in a payload that `layerRpc` passes on, because each takes a few microseconds of
  * a server's only thread. It is higher than the limit of the JSON route, because apps already send
- * large lists by RPC. No payload with 1 MiB of JSON has more.
+ * large lists by RPC. A command of the default size holds fewer, even with one byte for each.
  */
-export const rpcValuesMax = 1 << 19
+export const rpcValuesMax = 1_100_000
 
 /** The most bytes of an initial state, which goes into the log command that creates the machine. */
 export const initialBytesMax = 1 << 20

@@ -7,6 +7,7 @@ import * as Stream from "effect/Stream"
 import { firstLevel } from "../../support/Features.ts"
 import { propertiesOf } from "../../support/Properties.ts"
 import { wrapping } from "../machine/audit/KnownOutcomes.ts"
+import { withoutLimit } from "../machine/encoding/DeepValues.ts"
 import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
@@ -114,7 +115,7 @@ const jsonBy = (stringify: (value: unknown) => string): Schema.Codec<unknown, st
     })
   ))
 
-const Json = jsonBy(DeepJson.stringify)
+const Json = jsonBy(DeepJson.stringify).annotate(withoutLimit)
 
 const schemas = { command: Json, result: Json, query: Json, answer: Json, event: Json }
 

@@ -9,22 +9,20 @@ import { exceeds } from "../../support/Nesting.ts"
 import { rpcValuesMax } from "../machine/Limits.ts"
 import { type Call, received } from "./Client.ts"
 import { MachineError } from "./MachineError.ts"
-import { strictPayload } from "./PayloadChecks.ts"
+import { strictPayloads } from "./PayloadChecks.ts"
 import type { Procedure } from "./Procedures.ts"
 
 /**
- * Warns once for each procedure that `RpcServer` has dropped an unknown field. A refusal would stop
+ * Warns once for each struct that `RpcServer` has dropped an unknown field. A refusal would stop
  * apps whose callers send further fields on purpose.
  */
 class DroppedFields {
-  readonly #seen = new Set<string>()
   readonly #waiting: Array<string> = []
 
-  note(procedure: string, field: string): void {
-    if (this.#seen.has(procedure)) return
-    this.#seen.add(procedure)
+  note(machine: string, field: string, known: ReadonlyArray<string>): void {
     this.#waiting.push(
-      `RpcServer has dropped the field ${field} from a call of ${procedure}, because this program's schema lacks it. `
+      `RpcServer has dropped the field ${field} from a call of the machine ${machine}, because this program's schema `
+        + `has only the fields ${known.join(", ")} there. `
         + "If a newer page sends it, publish that page only once every server has the new release. To refuse such "
         + "calls, serve protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: \"error\" })"
     )
@@ -84,9 +82,10 @@ export const overRpc = <R>(
   // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
   // `Procedures.problem` has checked that each procedure has them.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
+  const strict = strictPayloads((field, known) => self.dropped.note(name, field, known))
   const group = RpcGroup.make(
     ...rpcs.map((rpc) =>
-      rpc.setPayload(strictPayload(rpc.payloadSchema, (field) => self.dropped.note(rpc._tag, field)))
+      rpc.setPayload(strict(rpc.payloadSchema))
         .setError(Schema.Union([rpc.errorSchema, MachineError]))
         .annotate(Owner, self)
     )

@@ -178,18 +178,22 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
   }
 }
 
-/** Gets the quoted name of a field that a caller has sent, and that the schema lacks. */
-type OnUnknown = (field: string) => void
+/** Gets the quoted name of a field that a caller has sent, and the fields that its struct has. */
+type OnUnknown = (field: string, known: ReadonlyArray<string>) => void
 
 /**
- * Returns a check that refuses nothing, and only reports an unknown field. It skips `null`, which
- * `RpcClient` sends for an optional field that is `undefined`.
+ * Returns a check that refuses nothing, and only reports the first unknown field. It skips `null`,
+ * which `RpcClient` sends for an optional field that is `undefined`.
  */
 const unknownFieldCheck = (ast: SchemaAST.Objects, onUnknown: OnUnknown): SchemaAST.Check<object> => {
-  const known = new Set([listName, ...ast.propertySignatures.map(({ name }) => name)])
+  const names = ast.propertySignatures.map(({ name }) => String(name)).filter((name) => name !== listName)
+  const known = new Set([listName, ...names])
+  let hasReported = false
   return Schema.makeFilter((all) => {
+    if (hasReported) return undefined
     const unknown = Object.keys(all).find((name) => !known.has(name) && Predicate.isNotNullish(Reflect.get(all, name)))
-    if (unknown !== undefined) onUnknown(quoted(unknown))
+    hasReported = unknown !== undefined
+    if (unknown !== undefined) onUnknown(quoted(unknown), names)
     return undefined
   })
 }
@@ -229,10 +233,10 @@ const derivedChecks = (ast: SchemaAST.AST): object => {
 }
 
 /**
- * Adds a check wherever a conversion would silently change a value. The checks apply only to
- * requests, never to commands that are read from the log.
+ * Returns a function that adds a check wherever a conversion would silently change a value. The
+ * checks apply only to requests, never to commands that are read from the log.
  */
-const withChecks = (root: SchemaAST.AST, onUnknown?: OnUnknown): SchemaAST.AST => {
+const checkAdder = (onUnknown?: OnUnknown): (ast: SchemaAST.AST) => SchemaAST.AST => {
   const known = new Map<SchemaAST.AST, SchemaAST.AST>()
   const strict = (ast: SchemaAST.AST): SchemaAST.AST => {
     const found = known.get(ast)
@@ -245,21 +249,21 @@ const withChecks = (root: SchemaAST.AST, onUnknown?: OnUnknown): SchemaAST.AST =
     known.set(ast, made)
     return made
   }
-  return strict(root)
+  return strict
 }
 
 /** Returns the JSON codec of a schema, with the checks. */
 export const strictCodec = (schema: AnySchema): AnySchema =>
-  Schema.make<AnySchema>(withChecks(Schema.toCodecJson(schema).ast))
+  Schema.make<AnySchema>(checkAdder()(Schema.toCodecJson(schema).ast))
 
 /**
- * Returns a payload's schema with the checks, for an `RpcServer`, which chooses the format itself.
- * The proxy keeps the schema's other members, such as its `fields` and its class, and spares a
- * program without RPC the work of adding the checks.
+ * Returns a function that adds the checks to a payload's schema, for an `RpcServer`, which chooses
+ * the format itself. A part that several payloads share stays shared, so that an OpenRPC document
+ * defines it once. The proxy keeps the schema's other members, such as its `fields` and its class,
+ * and spares a program without RPC the work of adding the checks.
  */
-export const strictPayload = <S extends Schema.Top>(schema: S, onUnknown: OnUnknown): S => {
-  let ast: SchemaAST.AST | undefined
-  return new Proxy(schema, {
-    get: (target, name) => name === "ast" ? ast ??= withChecks(target.ast, onUnknown) : Reflect.get(target, name)
-  })
+export const strictPayloads = (onUnknown: OnUnknown): <S extends Schema.Top>(schema: S) => S => {
+  const withChecks = checkAdder(onUnknown)
+  return (schema) =>
+    new Proxy(schema, { get: (target, name) => name === "ast" ? withChecks(target.ast) : Reflect.get(target, name) })
 }

@@ -7,6 +7,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
+import * as OpenRpc from "effect/rpc/OpenRpc"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as RpcServer from "effect/rpc/RpcServer"
@@ -76,22 +77,50 @@ it.effect("a server warns once of a field that RpcServer drops, and the warning'
     assert.deepStrictEqual(warnings, [])
     for (let i = 0; i < 2; i++) assert.include(yield* send("Load", { rows: [{ n: 1, unit: "kg" }] }), "Success")
     assert.lengthOf(warnings, 1)
-    assert.include(warnings[0], `dropped the field "unit" from a call of Load`)
+    assert.include(warnings[0], `dropped the field "unit" from a call of the machine shop`)
+    assert.include(warnings[0], "has only the fields n there")
     const sendStrictly = yield* senderTo(Shop.protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: "error" }))
     assert.notInclude(yield* sendStrictly("Load", { rows: [{ n: 1, unit: "kg" }] }), "Success")
     assert.include(yield* sendStrictly("Load", { rows: [{ n: 1 }] }), "Success")
   }).pipe(Effect.provide(Logger.layer([logger])), served)
 })
 
-it.effect("layerRpc refuses more values than fit into 1 MiB of JSON, and takes a large list", () =>
+it.effect("layerRpc refuses more values than fit into a command, and takes a large list", () =>
   Effect.gen(function*() {
     const client = yield* Effect.provide(RpcTest.makeClient(Shop.protocol), Shop.layerRpc)
     const load = (length: number) => client.Load({ rows: Array.from({ length }, () => ({ n: 1 })) })
-    const { outcome, reason } = yield* Effect.flip(load(1 << 18))
+    const { outcome, reason } = yield* Effect.flip(load(600_000))
     assert.deepStrictEqual([reason, outcome], ["TooLarge", "not-applied"])
     yield* load(30_000)
     assert.strictEqual(yield* client.Count(), 1)
   }).pipe(served))
+
+it.effect("layerRpc takes as many numbers as fit into a command", () => {
+  const Levels = Machine.make("levels", {
+    commands: [Rpc.make("Set", { payload: { all: Schema.Array(Schema.Int) } })],
+    queries: [Count]
+  })
+  const LevelsLive = Levels.implement({ state: Schema.Int, initial: 0 })({
+    Set: (_, { all }) => Result.succeed({ state: all.length }),
+    Count: (count) => Result.succeed(count)
+  })
+  return Effect.gen(function*() {
+    const client = yield* Effect.provide(RpcTest.makeClient(Levels.protocol), Levels.layerRpc)
+    yield* client.Set({ all: Array.from({ length: 1 << 20 }, () => 1) })
+    assert.strictEqual(yield* client.Count(), 1 << 20)
+  }).pipe(Effect.provide(Machine.serve([LevelsLive], (machines) => TestCluster.layer({ machines, size: 1 }))))
+})
+
+it("an OpenRPC document has one definition of a schema that several payloads share", () => {
+  const payload = { seat: Schema.Struct({ row: Schema.Int }).annotate({ identifier: "Seat" }) }
+  const { protocol } = Machine.contract("seats", {
+    commands: [Rpc.make("Hold", { payload }), Rpc.make("Buy", { payload })],
+    queries: [Count]
+  })
+  const document = JSON.stringify(OpenRpc.fromRpcGroup(protocol, { info: { title: "seats", version: "1" } }))
+  assert.include(document, "schemas/Seat")
+  assert.notInclude(document, "Seat_1")
+})
 
 it("the payload of a command that states its version is checked too", () => {
   const Next = Machine.contract("shop", {

@@ -3,15 +3,20 @@
  * which that happens depends on the server, so one server could apply a command that fails on
  * another. Only new requests are checked, never the commands of a log.
  */
+import * as Cause from "effect/Cause"
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import { exceeds } from "../../../support/Nesting.ts"
+import { propertiesOf } from "../../../support/Properties.ts"
 import { requestDepthMax } from "../Limits.ts"
 import type { Limit } from "./LongNumbers.ts"
 import { isLocal } from "./Reply.ts"
 import { allParts, findRepresentation } from "./SchemaLayout.ts"
 import type { Codec } from "./ValueCodec.ts"
+
+/** An annotation for the schema of a machine that handles values of any depth without recursion. */
+export const withoutLimit = { "titan/hasNoDepthLimit": true } as const
 
 const hasAnyDepth = (ast: SchemaAST.AST): boolean =>
   /^(Any|ObjectKeyword|Suspend|Unknown)$/.test(ast._tag)
@@ -31,6 +36,12 @@ const mayBeDeep = (bytes: Uint8Array): boolean => {
   return false
 }
 
+/** Effect wraps an overflow inside a schema's transformation in an error with a `Cause`. */
+const isOverflow = (error: unknown): boolean => {
+  const { cause } = propertiesOf(error)
+  return isLocal(Cause.isCause(cause) ? Cause.squash(cause) : error)
+}
+
 const problem = `is nested more than ${requestDepthMax} levels deep; send a flatter value, or send it as text`
 
 /**
@@ -42,12 +53,14 @@ export const addTo = <T>(
   schema: Schema.Codec<T, unknown>,
   decode: Codec<T>["decode"]
 ): Limit | undefined => {
-  if (!allParts(schema.ast).some(hasAnyDepth)) return limit
+  if (schema.ast.annotations?.["titan/hasNoDepthLimit"] === true || !allParts(schema.ast).some(hasAnyDepth)) {
+    return limit
+  }
   const isDeep = (bytes: Uint8Array): boolean =>
     Result.match(Result.try(() => decode(bytes)), {
       onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
       // Other failures pass here, because the ordinary check of the schema refuses those bytes.
-      onFailure: isLocal
+      onFailure: isOverflow
     })
   return {
     ofValue: limit?.ofValue ?? (() => undefined),

@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
@@ -7,6 +8,7 @@ import * as Stream from "effect/Stream"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
+import * as Contract from "../../../../src/services/machine/typed/Contract.ts"
 import * as RaftClient from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
@@ -65,6 +67,32 @@ it.effect("a server refuses a command that is too deep for its own stack", () =>
     assert.include(refusal.message, "nested more than 1000 levels deep")
     assert.strictEqual(yield* Echo.on(client).read(null), 0)
   }).pipe(Effect.provide(TestCluster.layer({ stateMachine: Echo.layer }))))
+
+class Chain extends Schema.Class<Chain>("Chain")({
+  next: Schema.NullOr(Schema.suspend((): Schema.Codec<Chain> => Chain))
+}) {}
+
+const chainOf = (depth: number): string => `${"{\"next\":".repeat(depth)}null${"}".repeat(depth)}`
+
+const problemOf = (command: Schema.Codec<unknown, unknown>, bytes: Uint8Array): string | undefined =>
+  Contract.make({ command, result: Schema.Void, query: Schema.Null, answer: Schema.Null }).limits.command
+    ?.ofBytes(bytes)
+
+it.each<readonly [string, Schema.Codec<unknown, unknown>, (value: Schema.Json) => unknown]>([
+  ["a Redacted", Schema.Redacted(Schema.Json), Redacted.make],
+  ["the key of a Map", Schema.ReadonlyMap(Schema.Json, Schema.Int), (key) => new Map([[key, 1]])],
+  ["the cause of an error", Schema.Defect(), (cause) => new Error("failed", { cause })]
+])("the depth counts inside %s", (_, schema, around) => {
+  const { encode } = codec(schema)
+  assert.isUndefined(problemOf(schema, encode(around(nested(990)))))
+  assert.isDefined(problemOf(schema, encode(around(nested(1010)))))
+})
+
+it("an instance of a class counts as two levels, also if decoding it overflows the stack", () => {
+  const isRefused = (depth: number): boolean =>
+    problemOf(Schema.fromJsonString(Chain), texts.encode(chainOf(depth))) !== undefined
+  assert.deepStrictEqual([500, 502, 50_000].map(isRefused), [false, true, true])
+})
 
 it.effect("a deep command that is in the log already is applied", () =>
   Effect.gen(function*() {
