@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../../layers/http/RequestBody.ts"
-import { exceeds } from "../../support/Nesting.ts"
+import { exceeds } from "../../services/machine/encoding/Nesting.ts"
 import * as Conditions from "./Conditions.ts"
 import * as Errors from "./Errors.ts"
 import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { assert, it } from "@effect/vitest"
 import * as BigDecimal from "effect/BigDecimal"
 import * as Effect from "effect/Effect"

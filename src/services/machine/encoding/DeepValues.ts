@@ -7,10 +7,10 @@ import * as Cause from "effect/Cause"
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
-import { exceeds } from "../../../support/Nesting.ts"
 import { propertiesOf } from "../../../support/Properties.ts"
 import { requestDepthMax } from "../Limits.ts"
 import type { Limit } from "./LongNumbers.ts"
+import { exceeds } from "./Nesting.ts"
 import { isLocal } from "./Reply.ts"
 import { allParts, findRepresentation } from "./SchemaLayout.ts"
 import type { Codec } from "./ValueCodec.ts"
@@ -62,9 +62,11 @@ export const addTo = <T>(
       // Other failures pass here, because the ordinary check of the schema refuses those bytes.
       onFailure: isOverflow
     })
+  const ofAnyBytes: Limit["ofBytes"] = (bytes) => mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined
   return {
+    ofAnyBytes,
     ofValue: limit?.ofValue ?? (() => undefined),
     // Check the numbers first, because decoding a long one would stall the server.
-    ofBytes: (bytes) => limit?.ofBytes(bytes) ?? (mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined)
+    ofBytes: (bytes) => limit?.ofBytes(bytes) ?? ofAnyBytes(bytes)
   }
 }

@@ -75,6 +75,8 @@ export interface Limit {
   readonly ofValue: (value: unknown) => string | undefined
   /** The same check for a server. Call it before decoding, since decoding is what would stall. */
   readonly ofBytes: (bytes: Uint8Array) => string | undefined
+  /** The part of `ofBytes` that passes bytes of another format, which a wrapper may convert. */
+  readonly ofAnyBytes?: (bytes: Uint8Array) => string | undefined
 }
 
 /**

@@ -179,9 +179,9 @@ export class Translator {
     if (ConsumerEntries.isMarked(sent)) return { command: sent }
     const reader = this.#readerFor(client, running)
     const isUnchecked = this.#isUnchecked("command", running, client)
-    const tooLong = isUnchecked && !this.#seesClientBytes.command
-      ? undefined
-      : reader.limits?.command?.ofBytes(CommandLevels.read(sent).content)
+    const limit = reader.limits?.command
+    const check = isUnchecked && !this.#seesClientBytes.command ? limit?.ofAnyBytes : limit?.ofBytes
+    const tooLong = check?.(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
     // If the command has a number with too many digits, or is nested too deeply, replace it with
     // unreadable bytes. The check of the client's role decodes even a refused command, and decoding

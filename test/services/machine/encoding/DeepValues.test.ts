@@ -1,5 +1,7 @@
+/** @module-tag slow */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
@@ -67,6 +69,19 @@ it.effect("a server refuses a command that is too deep for its own stack", () =>
     assert.include(refusal.message, "nested more than 1000 levels deep")
     assert.strictEqual(yield* Echo.on(client).read(null), 0)
   }).pipe(Effect.provide(TestCluster.layer({ stateMachine: Echo.layer }))))
+
+const wrapped = Layer.effect(
+  StateMachine.StateMachine,
+  Effect.map(StateMachine.StateMachine, (machine) => ({ ...machine, apply: (batch) => machine.apply(batch) }))
+).pipe(Layer.provide(Echo.layer))
+
+it.effect("a server refuses a deep command also if the program has wrapped apply", () =>
+  Effect.gen(function*() {
+    const echo = Echo.on(yield* RaftClient.RaftClient)
+    assert.include((yield* Effect.flip(echo.propose(nested(1200)))).message, "nested more than 1000 levels deep")
+    yield* echo.propose(nested(1000))
+    assert.strictEqual(yield* echo.read(null), 1)
+  }).pipe(Effect.provide(TestCluster.layer({ stateMachine: wrapped }))))
 
 class Chain extends Schema.Class<Chain>("Chain")({
   next: Schema.NullOr(Schema.suspend((): Schema.Codec<Chain> => Chain))
