@@ -60,6 +60,8 @@ export const firstLevel = {
   keyRecords: 9,
   /** If a procedure's result or error doesn't fit its schema, the reply names that procedure. */
   namedUnfitResults: 9,
+  /** A command fails if its result, events or timers are nested too deeply (`DeepValues.ts`). */
+  limitedDepth: 9,
   /** The log has an initial state even if its schema refuses it, or it has irregular times. */
   unfitInitialStates: 9,
 

@@ -49,7 +49,10 @@ export const readLong = Effect.fnUntraced(function*<A>(
   const parsed = RequestBody.parseJson(body.bytes, { hasExactNumbers: true })
   if ("problem" in parsed) return yield* new Errors.BadRequest({ message: parsed.problem })
   if (exceeds(parsed.value, { valuesMax: jsonValuesMax, depthMax: jsonDepthMax })) {
-    return yield* new Errors.BadRequest({ message: `body: has too many ${items}, or nests them too deeply` })
+    return yield* new Errors.BadRequest({
+      message:
+        `body: has too many ${items}, or nests them too deeply; it may have ${jsonValuesMax} JSON values and ${jsonDepthMax} levels`
+    })
   }
   return yield* decode(schema, parsed.value)
 })

@@ -9,7 +9,7 @@ export const problems = {
     check: "snapshots",
     topic: "strain",
     text: "the state of {machine} on {servers} does not fit its schema{detail}",
-    advice: "nothing is lost; correct the value by a command, and take snapshots before you fix apply"
+    advice: "nothing is lost; correct the value by a command, and take snapshots before you fix the handler"
   },
   stateUnstorable: {
     severity: "fail",
@@ -17,6 +17,6 @@ export const problems = {
     topic: "strain",
     text: "the state of {machine} on {servers} cannot be stored{detail}",
     advice:
-      "remove the value by a command, and take snapshots before you fix apply; if the log is full, first restart all servers with higher --log-entries-max and --log-bytes-max"
+      "remove the value by a command, and take snapshots before you fix the handler; if the log is full, first restart all servers with higher --log-entries-max and --log-bytes-max"
   }
 } as const

@@ -49,6 +49,12 @@ export const requestDigitsMax = 5000
 export const requestDepthMax = 1000
 
 /**
+ * The deepest nesting of a command's result, events and timers, from feature level 9. It leaves a
+ * handler room to wrap the deepest request.
+ */
+export const outputDepthMax = 1200
+
+/**
  * The most values in a payload that `layerRpc` passes on, because each takes a few microseconds of
  * a server's only thread. It is higher than the limit of the JSON route, because apps already send
  * large lists by RPC. A command of the default size holds fewer, even with one byte for each.

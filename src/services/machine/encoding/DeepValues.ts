@@ -1,14 +1,14 @@
 /**
- * Finds requests that are nested so deeply that they could overflow a server's stack. The depth at
+ * Finds values that are nested so deeply that they could overflow a server's stack. The depth at
  * which that happens depends on the server, so one server could apply a command that fails on
- * another. Only new requests are checked, never the commands of a log.
+ * another.
  */
 import * as Cause from "effect/Cause"
 import * as Result from "effect/Result"
 import type * as Schema from "effect/Schema"
 import type * as SchemaAST from "effect/SchemaAST"
 import { propertiesOf } from "../../../support/Properties.ts"
-import { requestDepthMax } from "../Limits.ts"
+import { outputDepthMax, requestDepthMax } from "../Limits.ts"
 import type { Limit } from "./LongNumbers.ts"
 import { exceeds } from "./Nesting.ts"
 import { isLocal } from "./Reply.ts"
@@ -21,6 +21,9 @@ export const withoutLimit = { "titan/hasNoDepthLimit": true } as const
 const hasAnyDepth = (ast: SchemaAST.AST): boolean =>
   /^(Any|ObjectKeyword|Suspend|Unknown)$/.test(ast._tag)
   || /^effect\/schema\/(Defect|Json|MutableJson)$/.test(findRepresentation(ast)?.id ?? "")
+
+const needsLimit = ({ ast }: Schema.Constraint): boolean =>
+  ast.annotations?.["titan/hasNoDepthLimit"] !== true && allParts(ast).some(hasAnyDepth)
 
 /**
  * SchemaBinary limits its own structures to about half of `requestDepthMax`, so the other levels
@@ -46,16 +49,15 @@ const problem = `is nested more than ${requestDepthMax} levels deep; send a flat
 
 /**
  * Adds the check of depth to the other `limit` of a schema, if its values can have any depth. Only
- * servers check it, because a client's overflow does no harm: it fails that one call.
+ * servers check it, because a client's overflow does no harm: it fails that one call. They check
+ * new requests, never the commands of a log.
  */
 export const addTo = <T>(
   limit: Limit | undefined,
   schema: Schema.Codec<T, unknown>,
   decode: Codec<T>["decode"]
 ): Limit | undefined => {
-  if (schema.ast.annotations?.["titan/hasNoDepthLimit"] === true || !allParts(schema.ast).some(hasAnyDepth)) {
-    return limit
-  }
+  if (!needsLimit(schema)) return limit
   const isDeep = (bytes: Uint8Array): boolean =>
     Result.match(Result.try(() => decode(bytes)), {
       onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
@@ -68,5 +70,25 @@ export const addTo = <T>(
     ofValue: limit?.ofValue ?? (() => undefined),
     // Check the numbers first, because decoding a long one would stall the server.
     ofBytes: (bytes) => limit?.ofBytes(bytes) ?? ofAnyBytes(bytes)
+  }
+}
+
+/** Throws if the result, the events or the timers that a handler has returned are too deep. */
+export type OutputCheck = (output: Partial<Record<"events" | "result" | "timers", unknown>>) => void
+
+/** Returns `undefined` if the schemas themselves keep a handler's output flat. */
+export const outputCheckOf = (
+  schemas: Readonly<Record<"command" | "result", Schema.Constraint>> & {
+    readonly event?: Schema.Constraint | undefined
+  }
+): OutputCheck | undefined => {
+  const parts = ([["result", schemas.result], ["events", schemas.event], ["timers", schemas.command]] as const)
+    .flatMap(([part, schema]) => schema !== undefined && needsLimit(schema) ? [part] : [])
+  return parts.length === 0 ? undefined : (output) => {
+    const deep = parts.find((part) => exceeds(output[part], { depthMax: outputDepthMax }))
+    if (deep === undefined) return
+    throw new Error(
+      `a value in the command's ${deep} is nested more than ${outputDepthMax} levels deep; return a flatter one`
+    )
   }
 }

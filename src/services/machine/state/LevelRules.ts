@@ -25,6 +25,7 @@ export interface Rules {
   readonly hasConsumers: boolean
   readonly hasEventPositions: boolean
   readonly namesUnfitResults: boolean
+  readonly limitsDepth: boolean
   readonly logsUnfitInitial: boolean
   readonly encodings: Encodings
 }
@@ -57,6 +58,7 @@ export const rulesAt = (level: number): Rules => ({
   hasConsumers: level >= firstLevel.consumers,
   hasEventPositions: level >= firstLevel.eventPositions,
   namesUnfitResults: level >= firstLevel.namedUnfitResults,
+  limitsDepth: level >= firstLevel.limitedDepth,
   logsUnfitInitial: level >= firstLevel.unfitInitialStates,
   encodings: encodingsAt(level)
 })

@@ -8,6 +8,7 @@ import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import type { Audit } from "../audit/StateAudit.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import type { OutputCheck } from "../encoding/DeepValues.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Encoding } from "../encoding/StateEncoding.ts"
@@ -116,6 +117,7 @@ interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "i
   readonly keyedTags: ReadonlySet<string> | undefined
   readonly codecs: Pick<Codecs<C, R, never, never>, "command">
   readonly lenient: Lenient<C, R>
+  readonly checkDepth: OutputCheck | undefined
   readonly usesTime: boolean
   readonly timers: Timers<C>
 }
@@ -199,7 +201,7 @@ export class CommandRunner<S, C, R> {
 
   /** Runs one command. `bytes` is the command of the entry `at`, or of a timer that it fires. */
   #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
-    const { apply, codecs, history, keyedTags, lenient, timers, trust, usesTime } = this.#parts
+    const { apply, checkDepth, codecs, history, keyedTags, lenient, timers, trust, usesTime } = this.#parts
     const { index, term } = at
     const checked = decoded(codecs.command, bytes, at)
     const command = checked ?? this.#trusted(bytes, at)
@@ -220,6 +222,7 @@ export class CommandRunner<S, C, R> {
       const next: Applied<S, C, R> = this.audit === undefined || trust.isTrusting
         ? apply(before, command.value, place)
         : this.#audited(this.audit, command.value, bytes, place)
+      if (this.rules.limitsDepth) checkDepth?.(next)
       unencoded = next.result
       const reply = Reply.of(lenient.result, next.result)
       unencoded = undefined

@@ -6,6 +6,7 @@ import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
 import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import { outputCheckOf } from "../encoding/DeepValues.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted } from "../encoding/StateEncoding.ts"
@@ -210,7 +211,8 @@ export const make = (definition: Definition, shared: Shared): Version => {
   const lenient = shared.trust.codecsOf(definition)
   const timers = new Timers(lenient.timer, describe(schemas.command))
   const keyedTags = schemas[KeyedCommands.rule]?.tags
-  const held = new CommandRunner({ ...reducer, ...shared, codecs, lenient, usesTime, timers, version, keyedTags })
+  const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth: outputCheckOf(schemas) }
+  const held = new CommandRunner({ ...reducer, ...shared, ...parts })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {
     ...hashingOf(definition, held, timers),

@@ -110,3 +110,38 @@ it.effect("fails only the request if its result throws when touched, like a leak
     assert.include(yield* messageOf(reply), "failed at this command, and its state is unchanged")
     assert.include(yield* messageOf(yield* query(command)), "cannot answer this query")
   }))
+
+const nested = (depth: number): Schema.Json => JSON.parse("[".repeat(depth) + "]".repeat(depth))
+
+const Keep = Rpc.make("Keep", { payload: { value: Schema.Json } })
+const nesting = chainOf(
+  Machine.make("nests", {
+    commands: [Rpc.make("Nest", { payload: { place: Schema.String, depth: Schema.Int }, success: Schema.Json }), Keep],
+    queries: [Rpc.make("Count")],
+    event: Schema.Json
+  }).implement({ state: Schema.Int, initial: 0, usesTime: true })({
+    Nest: (state, { depth, place }) => {
+      const at = (here: string): Schema.Json => here === place ? nested(depth) : null
+      const timers = { later: { atMs: 1, command: { _tag: "Keep", value: at("timer") } } } as const
+      return Result.succeed({ state, result: at("result"), events: [at("event")], timers })
+    },
+    Keep: (state) => Result.succeed({ state }),
+    Count: () => Result.succeed(undefined)
+  })
+)
+
+it.effect.each(["result", "event", "timer"])(
+  "from level 9, fails a command whose %s is nested too deeply",
+  (place) =>
+    Effect.gen(function*() {
+      const replyAt = Effect.fnUntraced(function*(level: number, depth: number) {
+        const { apply, nodeHooks } = ChainService.make(nesting)
+        nodeHooks?.onTitanLevel?.(level, 1)
+        const command = nesting[0].codecs.command.encode({ _tag: "Nest", place, depth })
+        const [reply = assert.fail()] = yield* Effect.provide(apply([{ index: 2, term: 1, command }]), Logger.layer([]))
+        return reply
+      })
+      assert.include(yield* messageOf(yield* replyAt(9, 1300)), "nested more than 1200 levels deep")
+      assert.deepStrictEqual([(yield* replyAt(9, 1100))[0], (yield* replyAt(8, 1300))[0]], [0, 0])
+    })
+)
