@@ -33,29 +33,41 @@ export class CopyWork {
   readonly stopped: Set<string> = new Set()
   readonly #heap: Heap | undefined
   #running = 0
+  #awaited = 0
   #stops = 0
   readonly isRunning = (): boolean => this.#running > 0
+  /** Returns true while work runs that `stop` doesn't end. */
+  readonly hasAwaited = (): boolean => this.#awaited > 0
 
   constructor(heap: Heap | undefined) {
     this.#heap = heap
   }
 
-  /** Stops the work that is running now, as a shortage of memory does. */
+  /** Stops the running work, as a shortage of memory does, unless it `isAwaited`. */
   stop(): void {
     this.#stops++
   }
 
   /**
    * Runs `work`, or returns `undefined` if it had to be stopped for lack of memory. The caller must
-   * then try it again later.
+   * then try it again later. Set `isAwaited` if the cluster waits for the work, so that only a real
+   * shortage stops it.
    */
-  run<A>(name: string, work: Effect.Effect<A>): Effect.Effect<A | undefined> {
+  run<A>(
+    name: string,
+    work: Effect.Effect<A>,
+    { isAwaited = false }: { readonly isAwaited?: boolean } = {}
+  ): Effect.Effect<A | undefined> {
     return Effect.gen({ self: this }, function*() {
-      this.#running++
+      const count = (change: number): void => {
+        this.#running += change
+        if (isAwaited) this.#awaited += change
+      }
+      count(1)
       const stops = this.#stops
-      const mustStop = (): boolean => this.#stops > stops
+      const mustStop = (): boolean => !isAwaited && this.#stops > stops
       const watched = this.#heap === undefined ? work : Effect.raceFirst(shortage(this.#heap, mustStop), work)
-      const result = yield* Effect.ensuring(watched, Effect.sync(() => this.#running--))
+      const result = yield* Effect.ensuring(watched, Effect.sync(() => count(-1)))
       if (result !== undefined) this.stopped.delete(name)
       else if (!this.stopped.has(name)) {
         this.stopped.add(name)

@@ -17,8 +17,8 @@ type Gauges = Readonly<Record<"heap" | "process", Gauge>>
 export class HiddenGrowth {
   readonly #users: ReadonlyArray<MemoryUser>
   #before = { commands: 0, bytes: 0 }
-  /** The live heap at the latest alarm. */
-  #alarmBytes = -Infinity
+  /** The live heap at the latest alarm, and the size of the commands that had raised it. */
+  #alarm = { live: -Infinity, bytes: 0 }
 
   constructor(users: ReadonlyArray<MemoryUser>) {
     this.#users = users
@@ -43,20 +43,24 @@ export class HiddenGrowth {
   }
 
   /**
-   * Returns true if the work must stop. `uncounted` is the heap that a collection has left, and
-   * that the gauges don't count. `reserved` is the room for a snapshot of the known state.
+   * Returns true if the states must be measured. `uncounted` is the heap that a collection has
+   * left, and that the gauges don't count. `reserved` is the room for a snapshot of the known
+   * state.
    */
   raisesAlarm({ heap, process }: Gauges, uncounted: number, reserved: number): boolean {
-    const { bytes, commands } = this.#applied()
-    // If the state has kept its size since an alarm, its commands add little. From then on only
-    // their bytes count, or a large and busy machine would never be hashed or converted.
-    const isSteady = Math.abs(heap.live - this.#alarmBytes) <= heap.max / 16
-    const ofCommands = isSteady ? 0 : bytesPerCommand * (commands - this.#before.commands)
-    const hidden = Math.min(uncounted, ofCommands + bytesPerByte * (bytes - this.#before.bytes))
+    const applied = this.#applied()
+    const bytes = applied.bytes - this.#before.bytes
+    // If the state has kept its size since an alarm, those commands have added little. Twice their
+    // bytes are then allowed, or a large and busy machine would never be hashed.
+    const isSteady = Math.abs(heap.live - this.#alarm.live) <= heap.max / 16
+    const added = isSteady
+      ? bytesPerByte * (bytes - 2 * this.#alarm.bytes)
+      : bytesPerByte * bytes + bytesPerCommand * (applied.commands - this.#before.commands)
+    const hidden = Math.min(uncounted, added)
     // The growth counts twice, because a snapshot copies it.
     const mayFill = ({ live, max }: Gauge): boolean => live + reserved + 2 * hidden > fullShare * max
     if (hidden <= heap.max / 64 || !(mayFill(heap) || mayFill(process))) return false
-    this.#alarmBytes = heap.live
+    this.#alarm = { live: heap.live, bytes }
     return true
   }
 }

@@ -110,7 +110,8 @@ export class MemberTrial {
       const problem = "the conversion needs more memory: raise --max-old-space-size or the container's limit"
       const failed: Trial = { _tag: "Failed", problem }
       if (this.#versions.trialBytes() > (memory?.freeBytes ?? Infinity)) return Effect.succeed(failed)
-      return Effect.map(copyWork.run("the conversion of a state", this.#versions.tryNext), (trial) => trial ?? failed)
+      const converting = copyWork.run("the conversion of a state", this.#versions.tryNext, { isAwaited: true })
+      return Effect.map(converting, (trial) => trial ?? failed)
     })
   }
 

@@ -133,11 +133,12 @@ it.effect("the copy of a large state does not count as growth, also after the ha
 const hashWhile = Effect.fnUntraced(function*(
   { copyWork, heap, keeper, snapshot, sorted }: Effect.Success<ReturnType<typeof setup>>,
   commands: number,
-  bytes: number
+  bytes: number,
+  options: { readonly isAwaited?: boolean } = {}
 ) {
   snapshot.sizeBytes = 30_000
   Object.assign(sorted, { isCopied: true, snapshotMs: 5000 })
-  const hashing = yield* Effect.forkChild(copyWork.run("hashing", Effect.as(Effect.sleep(3000), "hashed")))
+  const hashing = yield* Effect.forkChild(copyWork.run("hashing", Effect.as(Effect.sleep(3000), "hashed"), options))
   yield* TestClock.adjust(1000)
   sorted.applied = { commands: sorted.applied.commands + commands, bytes: sorted.applied.bytes + bytes }
   heap.collect(600_000)
@@ -164,6 +165,23 @@ it.effect("a busy machine that has kept its size is hashed at the next attempt, 
     yield* hashWhile(server, 100, 500)
     assert.deepStrictEqual(yield* hashWhile(server, 100, 500), goesOn)
     assert.deepStrictEqual(yield* hashWhile(server, 100, 50_000), stops)
+  }))
+
+it.effect("a machine that large commands only overwrite is hashed in the end", () =>
+  Effect.gen(function*() {
+    const server = yield* setup(100, 300_000)
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 50_000), stops)
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 60_000), goesOn)
+  }))
+
+it.effect("a conversion goes on after an alarm, and commands wait until a snapshot has followed it", () =>
+  Effect.gen(function*() {
+    const server = yield* setup(100, 300_000)
+    const { copyWork, done } = server
+    done.length = 0
+    yield* Effect.forkChild(Effect.delay(Effect.sync(() => done.push(`running: ${copyWork.isRunning()}`)), 2900))
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 500, { isAwaited: true }), ["hashed", "Later", "Fits"])
+    assert.deepStrictEqual(done, ["running: true", "snapshot"])
   }))
 
 it.effect("a machine that has not begun keeps the cluster's initial state, which no snapshot has", () =>
