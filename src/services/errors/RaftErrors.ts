@@ -46,7 +46,7 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
  * @since 0.1.0
  */
 export class Overloaded extends Schema.TaggedError<Overloaded>()("Overloaded", {
-  /** A text for people. It is present if the refusals last until an operator acts. */
+  /** A text for people. It is present if the refusals may last until an operator acts. */
   detail: Schema.optionalKey(Schema.String),
   outcome: Schema.tag("not-applied")
 }) {

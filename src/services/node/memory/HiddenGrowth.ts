@@ -7,7 +7,7 @@ import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 import { fullShare, type Gauge } from "./MemoryPlan.ts"
 
 /** The most heap that a short command is assumed to add. */
-const bytesPerCommand = 1 << 20
+export const bytesPerCommand = 1 << 20
 
 /** The most heap that each byte of a command is assumed to add, if the state stores that byte. */
 const bytesPerByte = 16

@@ -77,16 +77,16 @@ const refusalOfGrowth = (
 }
 
 /**
- * Reserves room for a command within the quotas, or returns `DiskFull`. A new leader returns
- * `Overloaded` instead, so that the client tries again. It can't tell yet whether this is the retry
- * of an applied command, which must not be refused.
+ * Reserves room for a command within the quotas or in the heap, or returns `DiskFull`. A new leader
+ * returns `Overloaded` instead, so that the client tries again. It can't tell yet whether this is
+ * the retry of an applied command, which must not be refused.
  */
 const reservation = (
-  { machine }: Parts,
+  { machine, memory }: Parts,
   state: NodeState.NodeState,
   command: Uint8Array
 ): Reservation => {
-  const reserved = machine.nodeHooks?.reserveRoom?.(command)
+  const reserved = machine.nodeHooks?.reserveRoom?.(command) ?? memory?.reserve(command)
   return reserved instanceof DiskFull && !isSettled(state) ? new Overloaded() : reserved
 }
 
