@@ -23,7 +23,10 @@ export class WaitingGrowth {
     this.#users = users
   }
 
-  /** `used` is the present use of the heap, including garbage. */
+  /**
+   * `used` is the present use of the heap. It includes garbage, but also the objects of commands
+   * that were applied after the latest collection.
+   */
   measure({ live, max }: Gauge, used: number): void {
     const commands = this.#users.reduce((sum, { applied }) => sum + (applied?.().commands ?? 0), 0)
     const mark = this.#mark ?? { live, commands }
@@ -36,7 +39,7 @@ export class WaitingGrowth {
     // collection, once the commands can't have added that much. `used` leaves out the newest
     // objects, so a quarter of the heap is added for them.
     const each = hasGrown
-      ? Math.min(bytesPerCommand, (live - mark.live) / count)
+      ? Math.min(bytesPerCommand, (used - mark.live) / count)
       : Math.min(this.each, (used - mark.live + max / 4) / count)
     this.each = each < bytesMin ? 0 : Math.round(each)
   }

@@ -98,11 +98,14 @@ it.effect("after short commands have added much, only a few may wait at a time, 
         .pipe(Effect.map((all) => all.filter(Boolean).length))
     yield* collect(100_000)
     assert.strictEqual(yield* accepted(add(1)), 20)
-    // Each command has added 250 kB, and a quarter of the free memory holds about four of them.
+    // Each command has added 250 kB. That counts at once, before the next measurement.
+    heapOf(leader).usedShare = 0.51
+    heapOf(leader).collect(5_100_000)
+    assert.isBelow(yield* accepted(add(1)), 10)
+    // A quarter of the free memory holds about four such commands.
     yield* collect(5_100_000)
     assert.strictEqual(yield* accepted(add(1)), 4)
     assert.strictEqual(yield* accepted(put), 20)
-    heapOf(leader).usedShare = 0.51
     for (let i = 0; i < 10; i++) yield* Effect.andThen(accepted(add(1)), TestClock.adjust(300))
     assert.strictEqual(yield* accepted(add(1)), 20)
   }))
