@@ -45,6 +45,13 @@ const isOverflow = (error: unknown): boolean => {
   return isLocal(Cause.isCause(cause) ? Cause.squash(cause) : error)
 }
 
+const decodesDeeper = (decode: () => unknown, depthMax: number): boolean =>
+  Result.match(Result.try(decode), {
+    onSuccess: (value) => exceeds(value, { depthMax }),
+    // Other failures pass here, because the ordinary check of the schema refuses that value.
+    onFailure: isOverflow
+  })
+
 const problem = `is nested more than ${requestDepthMax} levels deep; send a flatter value, or send it as text`
 
 /**
@@ -58,13 +65,8 @@ export const addTo = <T>(
   decode: Codec<T>["decode"]
 ): Limit | undefined => {
   if (!needsLimit(schema)) return limit
-  const isDeep = (bytes: Uint8Array): boolean =>
-    Result.match(Result.try(() => decode(bytes)), {
-      onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
-      // Other failures pass here, because the ordinary check of the schema refuses those bytes.
-      onFailure: isOverflow
-    })
-  const ofAnyBytes: Limit["ofBytes"] = (bytes) => mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined
+  const ofAnyBytes: Limit["ofBytes"] = (bytes) =>
+    mayBeDeep(bytes) && decodesDeeper(() => decode(bytes), requestDepthMax) ? problem : undefined
   return {
     ofAnyBytes,
     ofValue: limit?.ofValue ?? (() => undefined),
@@ -73,22 +75,42 @@ export const addTo = <T>(
   }
 }
 
+type Part = "events" | "result" | "timers"
+
 /** Throws if the result, the events or the timers that a handler has returned are too deep. */
-export type OutputCheck = (output: Partial<Record<"events" | "result" | "timers", unknown>>) => void
+export type OutputCheck = (output: Partial<Record<Part, unknown>>) => void
+
+/** Lists the values that get encoded. Later steps refuse a part that has another shape. */
+const valuesIn: Readonly<Record<Part, (part: unknown) => ReadonlyArray<unknown>>> = {
+  result: (result) => [result],
+  events: (events) => Array.isArray(events) ? events : [],
+  timers: (timers) =>
+    (timers instanceof Map ? [...timers.values()] : Object.values(timers ?? {}))
+      .map((timer) => propertiesOf(timer).command)
+}
+
+/**
+ * The depth of a decoded copy decides, because the value itself may differ on a server that has
+ * restored a snapshot. For example, a snapshot drops the properties that its schema lacks. The
+ * first search only spares flat values that copy, so its bound is lower.
+ */
+const isTooDeep = <T>(value: T, { decode, encode }: Codec<T>): boolean =>
+  exceeds(value, { depthMax: requestDepthMax }) && decodesDeeper(() => decode(encode(value)), outputDepthMax)
 
 /** Returns `undefined` if the schemas themselves keep a handler's output flat. */
 export const outputCheckOf = (
-  schemas: Readonly<Record<"command" | "result", Schema.Constraint>> & {
-    readonly event?: Schema.Constraint | undefined
-  }
+  parts: Readonly<Record<Part, readonly [Schema.Constraint | undefined, Codec<unknown> | undefined]>>
 ): OutputCheck | undefined => {
-  const parts = ([["result", schemas.result], ["events", schemas.event], ["timers", schemas.command]] as const)
-    .flatMap(([part, schema]) => schema !== undefined && needsLimit(schema) ? [part] : [])
-  return parts.length === 0 ? undefined : (output) => {
-    const deep = parts.find((part) => exceeds(output[part], { depthMax: outputDepthMax }))
-    if (deep === undefined) return
-    throw new Error(
-      `a value in the command's ${deep} is nested more than ${outputDepthMax} levels deep; return a flatter one`
-    )
+  const checked = (["result", "events", "timers"] as const).flatMap((part) => {
+    const [schema, codec] = parts[part]
+    return schema !== undefined && codec !== undefined && needsLimit(schema) ? [{ part, codec }] : []
+  })
+  return checked.length === 0 ? undefined : (output) => {
+    for (const { codec, part } of checked) {
+      if (output[part] === undefined || !valuesIn[part](output[part]).some((one) => isTooDeep(one, codec))) continue
+      throw new Error(
+        `a value in the command's ${part} is nested more than ${outputDepthMax} levels deep; return a flatter one`
+      )
+    }
   }
 }

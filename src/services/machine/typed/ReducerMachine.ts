@@ -211,7 +211,12 @@ export const make = (definition: Definition, shared: Shared): Version => {
   const lenient = shared.trust.codecsOf(definition)
   const timers = new Timers(lenient.timer, describe(schemas.command))
   const keyedTags = schemas[KeyedCommands.rule]?.tags
-  const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth: outputCheckOf(schemas) }
+  const checkDepth = outputCheckOf({
+    result: [schemas.result, lenient.result],
+    events: [schemas.event, lenient.event],
+    timers: [usesTime ? schemas.command : undefined, lenient.timer]
+  })
+  const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth }
   const held = new CommandRunner({ ...reducer, ...shared, ...parts })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {

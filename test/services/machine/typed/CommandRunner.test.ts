@@ -141,7 +141,30 @@ it.effect.each(["result", "event", "timer"])(
         const [reply = assert.fail()] = yield* Effect.provide(apply([{ index: 2, term: 1, command }]), Logger.layer([]))
         return reply
       })
-      assert.include(yield* messageOf(yield* replyAt(9, 1300)), "nested more than 1200 levels deep")
+      for (const depth of [1300, 50_000]) {
+        assert.include(yield* messageOf(yield* replyAt(9, depth)), "nested more than 1200 levels deep")
+      }
       assert.deepStrictEqual([(yield* replyAt(9, 1100))[0], (yield* replyAt(8, 1300))[0]], [0, 0])
     })
 )
+
+it.effect("the limit of depth ignores a property that the schema lacks, and a snapshot drops", () =>
+  Effect.gen(function*() {
+    const [version] = chainOf(
+      Machine.make("folders", {
+        commands: [Rpc.make("Add", { success: Schema.Struct({ data: Schema.Json }) })],
+        queries: [Rpc.make("Count")]
+      }).implement({ state: Schema.Int, initial: 0 })({
+        Add: (state) => {
+          const folder = { data: 1, parent: { children: [] as Array<unknown> } }
+          folder.parent.children.push(folder)
+          return Result.succeed({ state, result: folder })
+        },
+        Count: () => Result.succeed(undefined)
+      })
+    )
+    const { apply, nodeHooks } = ChainService.make([version])
+    nodeHooks?.onTitanLevel?.(9, 1)
+    const [reply] = yield* apply([{ index: 2, term: 1, command: version.codecs.command.encode({ _tag: "Add" }) }])
+    assert.strictEqual(reply?.[0], 0)
+  }))
