@@ -20,7 +20,7 @@ const cases: ReadonlyArray<readonly [string, Schema.Codec<unknown, unknown>, unk
 ]
 
 for (const [name, schema, value, path] of cases) {
-  it.effect(`a failed snapshot names the place of ${name}, and not that of an earlier unfit value`, () =>
+  it.effect(`a failed snapshot names the place of ${name}, and ignores an earlier unfit value`, () =>
     Effect.gen(function*() {
       const found: Array<string | undefined> = []
       const content = make(Schema.Struct({ cents: Schema.Int, value: schema })).write(
