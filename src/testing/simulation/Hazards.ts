@@ -55,8 +55,8 @@ const problems = {
     + "Let the client put the value into the command, or compute it in a query",
   nodeType: "which versions of Node decode differently, so an updated server may compute another state. "
     + "Send it as a Schema.String, and convert it in a query or in the client",
-  unfitInitial: "doesn't fit the schema state, so servers may begin with different states, and a new cluster "
-    + "may take no commands. Correct initial, or the schema",
+  unfitInitial: "doesn't fit the schema state, so servers may begin with different states. "
+    + "Correct initial, or the schema",
   largeInitial: "is larger than 1 MiB, so the log can't hold it, and servers may begin with different states. "
     + "Add the data by commands",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "

@@ -35,10 +35,6 @@ import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or declare the change with upgrade (docs/change-machines.md). Or ${CommandGuard.replaceCommands}`
 
-const unfitInitial = "the initial state of the state machine doesn't fit its schema, so a new cluster may take no "
-  + "commands, and each server begins with its own. If the machine has had no command, correct initial, and restart "
-  + "all servers. Otherwise edit it only after each server has a snapshot (titan snapshot take)"
-
 const levelsOf = ({ entries, snapshot: { level } }: Recovered): Levels.Levels =>
   Levels.appended(level === undefined ? [] : [level], entries)
 
@@ -91,16 +87,6 @@ function* unappliedIn(
   }
 }
 
-/**
- * Returns the noted initial state if the machine must begin with it. The first snapshot of a new
- * cluster fails at a state that its schema refuses, so a program may correct such a state until the
- * log has a command.
- */
-const bindingInitial = ({ initial }: Format, noted: Uint8Array | undefined, log: Recovered): Uint8Array | undefined => {
-  const isUnused = log.snapshot.last.index === 0 && !log.entries.some(commandIn)
-  return isUnused && noted !== undefined && initial?.isNotedAsUnfit?.(noted) ? undefined : noted
-}
-
 /** Sets the machine to the state that this log began with, and returns that state. */
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
   if (initial === undefined) return undefined
@@ -123,7 +109,7 @@ const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Arr
   }))
   if (begun._tag === "Failure" && isNeeded) return yield* begun.failure
   // A cluster passes this state on in its first snapshot, which needs the same encoding.
-  if (isNeeded && format.initial && !format.initial.encoded()) yield* Effect.logWarning(unfitInitial)
+  if (isNeeded && format.initial && !format.initial.encoded()) yield* FirstStates.warnOfUnshared("")
   return isNeeded && begun._tag === "Success" ? begun.success : noted
 })
 
@@ -353,8 +339,7 @@ export const open = Effect.fnUntraced(function*<A>(
   const { last } = recovered.snapshot
   const lost = yield* lostPartSince(noted, reader)
   const first = reader.formatOf(1)
-  const initial = first &&
-    (yield* beginChecked(first, bindingInitial(first, noted?.initial, recovered), last.index === 0))
+  const initial = first && (yield* beginChecked(first, noted?.initial, last.index === 0))
   // Restore before writing the notes. If the restore fails, the notes must still have the schema
   // with which the stored state was written.
   const restored = yield* refusing(restoring(machine, format, restore, lost))

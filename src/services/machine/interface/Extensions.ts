@@ -375,12 +375,6 @@ export interface Format {
      */
     readonly encodedEvenIfUnfit?: () => Uint8Array | undefined
     /**
-     * Returns true if a state in the server's notes comes from `encodedEvenIfUnfit`.
-     *
-     * @internal
-     */
-    readonly isNotedAsUnfit?: (noted: Uint8Array) => boolean
-    /**
      * Dies if this program can't read the state, or would drop data of the `LostPart`. It doesn't
      * change the machine.
      *

@@ -95,7 +95,7 @@ const markFor = (run: Run): Uint8Array => {
   return run.hasDefaults ? defaultsMark : run.unfit > 0 ? unfitMark : mark
 }
 
-export const isTree = (bytes: Uint8Array): boolean =>
+const hasMark = (bytes: Uint8Array): boolean =>
   [mark, unfitMark, defaultsMark, timesMark, preciseMark].some((one) => startsWith(bytes, one))
 
 const pieceBytes = 64 << 10
@@ -296,7 +296,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
         ? whole.encode(state)
         : TreeWriter.gathered(writing(state, encoding, { ...begin(), marksDefaults: encoding.marksDefaults })),
     decode: (bytes) => {
-      if (!isTree(bytes)) return whole.decode(bytes)
+      if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
       const run: Run = { ...begin(lists), hasPreciseValues: hasPreciseValues(bytes) }
       return SlicedWork.finish(stateOf(schema, tree, reader, run))
@@ -312,7 +312,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
       Effect.scoped(Effect.gen(function*() {
         const lost = yield* LostPart
         const incoming = new Incoming<E>(yield* Stream.toPull(content))
-        if (!isTree(yield* incoming.peek(mark.length))) {
+        if (!hasMark(yield* incoming.peek(mark.length))) {
           const bytes = yield* Stream.mkUint8Array(incoming.rest)
           const state = yield* explained(Effect.sync(() => whole.decode(bytes)))
           if (lost !== undefined && whole.encode(state).length < bytes.length) throw readInPart(lost)

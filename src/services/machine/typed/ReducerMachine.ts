@@ -20,7 +20,6 @@ import {
   hasIrregularTimes,
   hasPreciseValues,
   isJsonText,
-  isTree,
   make as makeContent,
   type Observer,
   type StateContent,
@@ -90,8 +89,6 @@ const initialOf = <S, C, R>(
   encoded: () =>
     encodedIfFit(held, content) ?? (held.rules.logsUnfitInitial ? encodedEvenIfUnfit(held.state, content) : undefined),
   encodedEvenIfUnfit: () => encodedEvenIfUnfit(held.state, content),
-  // A server notes the state before it has a feature level, when `encoded` writes no tree.
-  isNotedAsUnfit: isTree,
   tryReading: (bytes) => Effect.asVoid(content.read(Stream.succeed(bytes))),
   replace: (bytes) => {
     held.state = content.decode(bytes)

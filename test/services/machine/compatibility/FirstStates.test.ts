@@ -107,13 +107,16 @@ describe("an initial state that doesn't fit its schema", () => {
       assert.strictEqual(yield* read, `{"fee":5,"owner":"Ann"}`)
     }))
 
-  it.effect("can be corrected until the log has a command", () =>
+  it.effect("stays on a server that has missed the first command", () =>
     Effect.gen(function*() {
-      const corrected = owned(7, 1, "Bob")
-      const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...program(owned(5)) })
-      yield* TestClock.adjust("2 seconds")
-      yield* cluster.restartWith("n1", program(corrected))
-      assert.strictEqual(yield* whileTimePasses(corrected.on(cluster.client).read()), `{"fee":7,"owner":"Bob"}`)
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...program(owned(5)) })
+      yield* cluster.crash("n3")
+      yield* whileTimePasses(owned(5).on(cluster.client).propose(1))
+      const edited = owned(7, 1, "Bob")
+      yield* cluster.restartWith("n3", program(edited))
+      yield* TestClock.adjust("3 seconds")
+      const state = yield* edited.on({ ...cluster.client, read: cluster.machine("n3").query }).read()
+      assert.strictEqual(state, `{"fee":5,"owner":"Ann"}`)
     }))
 })
 
