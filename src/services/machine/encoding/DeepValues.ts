@@ -45,13 +45,6 @@ const isOverflow = (error: unknown): boolean => {
   return isLocal(Cause.isCause(cause) ? Cause.squash(cause) : error)
 }
 
-const decodesDeeper = (decode: () => unknown, depthMax: number): boolean =>
-  Result.match(Result.try(decode), {
-    onSuccess: (value) => exceeds(value, { depthMax }),
-    // Other failures pass here, because the ordinary check of the schema refuses that value.
-    onFailure: isOverflow
-  })
-
 const problem = `is nested more than ${requestDepthMax} levels deep; send a flatter value, or send it as text`
 
 /**
@@ -65,8 +58,13 @@ export const addTo = <T>(
   decode: Codec<T>["decode"]
 ): Limit | undefined => {
   if (!needsLimit(schema)) return limit
-  const ofAnyBytes: Limit["ofBytes"] = (bytes) =>
-    mayBeDeep(bytes) && decodesDeeper(() => decode(bytes), requestDepthMax) ? problem : undefined
+  const isDeep = (bytes: Uint8Array): boolean =>
+    Result.match(Result.try(() => decode(bytes)), {
+      onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
+      // Other failures pass here, because the ordinary check of the schema refuses those bytes.
+      onFailure: isOverflow
+    })
+  const ofAnyBytes: Limit["ofBytes"] = (bytes) => mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined
   return {
     ofAnyBytes,
     ofValue: limit?.ofValue ?? (() => undefined),
@@ -92,10 +90,12 @@ const valuesIn: Readonly<Record<Part, (part: unknown) => ReadonlyArray<unknown>>
 /**
  * The depth of a decoded copy decides, because the value itself may differ on a server that has
  * restored a snapshot. For example, a snapshot drops the properties that its schema lacks. The
- * first search only spares flat values that copy, so its bound is lower.
+ * first search only spares flat values that copy, so its bound is lower. If the copy fails, the
+ * value itself is measured, because Effect reports some overflows as ordinary failures.
  */
 const isTooDeep = <T>(value: T, { decode, encode }: Codec<T>): boolean =>
-  exceeds(value, { depthMax: requestDepthMax }) && decodesDeeper(() => decode(encode(value)), outputDepthMax)
+  exceeds(value, { depthMax: requestDepthMax }) &&
+  exceeds(Result.getOrElse(Result.try(() => decode(encode(value))), () => value), { depthMax: outputDepthMax })
 
 /** Returns `undefined` if the schemas themselves keep a handler's output flat. */
 export const outputCheckOf = (

@@ -45,9 +45,9 @@ export class HiddenGrowth {
   /**
    * Returns true if the states must be measured. `uncounted` is the heap that a collection has
    * left, and that the gauges don't count. `reserved` is the room for a snapshot of the known
-   * state.
+   * state. `each` is the heap that a short command is assumed to add.
    */
-  raisesAlarm({ heap, process }: Gauges, uncounted: number, reserved: number): boolean {
+  raisesAlarm({ heap, process }: Gauges, uncounted: number, reserved: number, each: number): boolean {
     const applied = this.#applied()
     const bytes = applied.bytes - this.#before.bytes
     // If the state has kept its size since an alarm, those commands have added little. Twice their
@@ -55,7 +55,7 @@ export class HiddenGrowth {
     const isSteady = Math.abs(heap.live - this.#alarm.live) <= heap.max / 16
     const added = isSteady
       ? bytesPerByte * (bytes - 2 * this.#alarm.bytes)
-      : bytesPerByte * bytes + bytesPerCommand * (applied.commands - this.#before.commands)
+      : bytesPerByte * bytes + each * (applied.commands - this.#before.commands)
     const hidden = Math.min(uncounted, added)
     // The growth counts twice, because a snapshot copies it.
     const mayFill = ({ live, max }: Gauge): boolean => live + reserved + 2 * hidden > fullShare * max

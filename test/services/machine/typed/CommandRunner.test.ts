@@ -141,7 +141,7 @@ it.effect.each(["result", "event", "timer"])(
         const [reply = assert.fail()] = yield* Effect.provide(apply([{ index: 2, term: 1, command }]), Logger.layer([]))
         return reply
       })
-      for (const depth of [1300, 50_000]) {
+      for (const depth of [1300, 2500, 4500, 7000, 50_000]) {
         assert.include(yield* messageOf(yield* replyAt(9, depth)), "nested more than 1200 levels deep")
       }
       assert.deepStrictEqual([(yield* replyAt(9, 1100))[0], (yield* replyAt(8, 1300))[0]], [0, 0])

@@ -180,8 +180,13 @@ it.effect("a conversion goes on after an alarm, and commands wait until a snapsh
     const { copyWork, done } = server
     done.length = 0
     yield* Effect.forkChild(Effect.delay(Effect.sync(() => done.push(`running: ${copyWork.isRunning()}`)), 2900))
-    assert.deepStrictEqual(yield* hashWhile(server, 100, 500, { isAwaited: true }), ["hashed", "Later", "Fits"])
+    assert.deepStrictEqual(yield* hashWhile(server, 100, 50_000, { isAwaited: true }), ["hashed", "Later", "Fits"])
     assert.deepStrictEqual(done, ["running: true", "snapshot"])
+  }))
+
+it.effect("short commands that have added nothing so far raise no alarm during a conversion", () =>
+  Effect.gen(function*() {
+    assert.deepStrictEqual(yield* hashWhile(yield* setup(100, 300_000), 100, 500, { isAwaited: true }), goesOn)
   }))
 
 it.effect("a machine that has not begun keeps the cluster's initial state, which no snapshot has", () =>
