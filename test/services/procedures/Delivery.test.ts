@@ -205,13 +205,14 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
       const Second = Machine.make("till", { ...procedures, version: 2, previous: Till })
       const next = Machine.upgrade(TillLive, Second.implement(counting)(handlers), { event: Machine.dropEvents })
       yield* Effect.scoped(Effect.andThen(consume("now"), emit()))
+      yield* emit("given up")
+      for (const id of cluster.ids) yield* cluster.restartWith(id, programOf(next))
+      // Start the new consumer only now, because the old program would give it the event at once.
       const got: Array<string> = []
       yield* Layer.build(Layer.provide(
         Second.layerConsumer("mail", { start: "now" }, (event) => Effect.sync(() => got.push(event))),
         Second.layerClient({ alone })
       ))
-      yield* emit("given up")
-      for (const id of cluster.ids) yield* cluster.restartWith(id, programOf(next))
       yield* TestClock.adjust("5 seconds")
       yield* drop
       for (let i = 0; i < 20 && (yield* onLeader)?.version === 1; i++) {
