@@ -92,6 +92,8 @@ export class Server {
   /** True if the harness has stopped the current process. */
   #asked = { toEnd: false }
   readonly #log: WriteStream
+  /** Resolves when all processes so far have ended, and the log has their output. */
+  #drained: Promise<unknown> = Promise.resolve()
   readonly #onLine: (source: Process, line: Line, text: string) => void
   readonly #onEnd: (server: Server, ended: Ended) => void
 
@@ -165,6 +167,7 @@ export class Server {
       })
     }
     // "close" comes after all output has been read.
+    this.#drained = Promise.all([this.#drained, new Promise((resolve) => child.once("close", resolve))])
     child.once("close", (code, signal) => {
       this.#log.write(`--- ended: code ${code}, signal ${signal}\n`)
       // A later process may get the same id.
@@ -224,7 +227,9 @@ export class Server {
     if (this.isRunning) this.#child?.kill("SIGKILL")
   }
 
-  closeLog(): Promise<void> {
+  /** Call it after the process was stopped or killed. */
+  async closeLog(): Promise<void> {
+    await this.#drained
     return new Promise((resolve) => this.#log.end(() => resolve()))
   }
 }
