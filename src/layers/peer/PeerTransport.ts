@@ -98,7 +98,9 @@ const contactOf = ({ addresses, contacts, processes, reportedDisks }: TransportS
   ...processes.recentCopy(peer)
 })
 
-const inboxOf = (state: TransportState, onCall: (peer: NodeId) => Effect.Effect<unknown>): PeerInbox["Service"] => ({
+type CallingBack = Pick<ReturnType<typeof Outboxes.make>, "onCall" | "onMessage">
+
+const inboxOf = (state: TransportState, { onCall, onMessage }: CallingBack): PeerInbox["Service"] => ({
   id: state.id,
   clusterId: state.clusterId,
   isCertified: state.tls !== undefined,
@@ -109,7 +111,7 @@ const inboxOf = (state: TransportState, onCall: (peer: NodeId) => Effect.Effect<
   urlOf: (one) => state.addresses.of(one),
   greet: (hello, diskId) => Effect.tap(state.greet(hello, diskId), () => onCall(hello.from)),
   refuseOwnId: state.refuseOwnId,
-  beforeHearing: state.beforeHearing,
+  beforeHearing: (from, diskId, level) => state.beforeHearing(from, diskId, level) ?? onMessage(from),
   heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
   deliver: (event) => {
     if (event._tag === "Received" && state.isAdmitted(event.from)) state.deliver(event)
@@ -153,7 +155,10 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     contacts: new ContactStatus(() => monotonicMs(clock)),
     traffic: new PeerTraffic()
   }
-  const { onAddresses, onCall, open, outboxes, refuseDisk, reportDisks, send, ...levels } = Outboxes.make(state, scope)
+  const { onAddresses, onCall, onMessage, open, outboxes, refuseDisk, reportDisks, send, ...levels } = Outboxes.make(
+    state,
+    scope
+  )
   const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
     yield* state.reconfigure(next, committed ?? next, stayed, empty)
     onAddresses()
@@ -178,7 +183,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   yield* Effect.forkIn(MembershipCheck.afterGaps(state, gap, reportDisks), scope)
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
   return Context.make(Transport, { ...service, refuseDisk, refusedPeers, removedBy, useGrace, useView, sendsAs: id })
-    .pipe(Context.add(PeerInbox, inboxOf(state, onCall)))
+    .pipe(Context.add(PeerInbox, inboxOf(state, { onCall, onMessage })))
 })
 
 /**

@@ -90,7 +90,7 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    * Returns a check that must succeed before messages from `from` with that disk are accepted, or
    * `undefined` if none is needed. A check is needed if, since its `Hello`, `from` has become a
    * member, has shown up with another disk, or no longer supports the cluster's feature level.
-   * `level` is the feature level in that `Hello`.
+   * `level` is the feature level in that `Hello`. The effect may also start a call back to `from`.
    */
   readonly beforeHearing: (
     from: NodeId,

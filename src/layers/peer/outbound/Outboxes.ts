@@ -114,6 +114,13 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       const compared = outbox === undefined ? Effect.void : compareAddresses(state, outbox)
       return state.addresses.isMember(peer) ? Effect.andThen(compared, open(peer)) : compared
     })
+  /**
+   * Calls back the sender of a message, if this server waits to be added and doesn't call it yet.
+   * Such a server hears only peers that have answered its call, and its list may lack the leader. A
+   * server that may still begin a cluster calls nobody back, so that only its list decides on that.
+   */
+  const onMessage = (peer: NodeId): Effect.Effect<void> | undefined =>
+    state.isWaiting() && !outboxes.has(peer) ? Effect.asVoid(open(peer)) : undefined
   const supportedLevels = (): ReadonlyMap<NodeId, number> =>
     new Map(Array.from(outboxes.values()).flatMap(({ level, peer }) => level === undefined ? [] : [[peer, level]]))
   const supportedMachines = (): ReadonlyMap<NodeId, Readonly<Record<string, number>>> =>
@@ -123,5 +130,5 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       )
     )
   const levels = { useLevels, supportedLevels, supportedMachines }
-  return { outboxes, open, send, onAddresses, onCall, refuseDisk, reportDisks, ...levels }
+  return { outboxes, open, send, onAddresses, onCall, onMessage, refuseDisk, reportDisks, ...levels }
 }

@@ -218,6 +218,16 @@ for (const [kind, layer] of layers) {
           })
         ))
 
+      it.live("is called again after a failed call, while this server waits to be added", () =>
+        Effect.gen(function*() {
+          const n2 = yield* startNode({ id: "n2", urls: new Map() })
+          const leader = yield* dead
+          const client = yield* rawClient(n2.url, PeerRpc.PeerRpcs)
+          yield* client.Hello({ ...hello, from: "leader", url: leader.url })
+          yield* n2.send("leader", heartbeat(1))
+          assert.lengthOf(yield* Queue.takeN(leader.calls, 3), 3)
+        }))
+
       it.live("keeps its conversation until too many other non-members have called", () =>
         Effect.gen(function*() {
           const n2 = yield* startNode({ id: "n2", urls: new Map() })

@@ -73,10 +73,11 @@ const machines = Effect.fnUntraced(function*(count: number) {
     ) {
       const scope = yield* Effect.flatMap(Effect.scope, (parent) => Scope.fork(parent))
       const disk = disks.get(id) ?? assert.fail(`there is no ${id}`)
+      const given = new Map([...urls].filter(([one]) => voters.includes(one)))
       const context = yield* Layer.build(
         RaftNode.layer({ configuration: ofVoters(voters), settings }).pipe(
           Layer.provide(program),
-          Layer.provideMerge(TransportHttp.layer({ id, urls, absentVoterMs, refusedRetryMs: 50 })),
+          Layer.provideMerge(TransportHttp.layer({ id, urls: given, absentVoterMs, refusedRetryMs: 50 })),
           Layer.provide(StorageMemory.layer({ disk }))
         )
       ).pipe(Scope.provide(scope))
@@ -186,6 +187,37 @@ describe("a list of voters that grows from one to three", () => {
         assert.strictEqual(yield* Counter.on(n1.node).propose(1), 43)
       })
     ))
+})
+
+describe("a new server whose list lacks the leader", () => {
+  const ledByN2 = Effect.gen(function*() {
+    const all = yield* machines(3)
+    yield* withData(all)
+    const n1 = yield* all.start("n1", ["n1"])
+    const n2 = yield* all.start("n2", ["n1", "n2"])
+    yield* leads(n1)
+    yield* addAll(n1, all.urls, "n2")
+    yield* votes(n2, "n2")
+    yield* n1.node.transferLeadership("n2").pipe(
+      Effect.retry({ while: (error) => error._tag === "ChangeRefused", schedule: Schedule.spaced(20) })
+    )
+    yield* leads(n2)
+    return { ...all, n2 }
+  })
+
+  for (const isAddedFirst of [false, true]) {
+    it.live(`joins if it is added ${isAddedFirst ? "before" : "after"} its start`, () =>
+      Effect.gen(function*() {
+        const { n2, start, urls } = yield* ledByN2
+        if (isAddedFirst) yield* addAll(n2, urls, "n3")
+        const n3 = yield* start("n3", ["n1", "n3"])
+        if (!isAddedFirst) yield* Effect.andThen(until(n3, hasNoVoters), addAll(n2, urls, "n3"))
+        yield* votes(n3, "n2")
+        const { configuration } = yield* votes(n3, "n3")
+        assert.deepStrictEqual(configuration.voters, three)
+        assert.strictEqual(yield* totalAt(n3), 42)
+      }))
+  }
 })
 
 describe("a new cluster", () => {
