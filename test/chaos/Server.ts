@@ -94,6 +94,7 @@ export class Server {
   readonly #log: WriteStream
   /** Resolves when all processes so far have ended, and the log has their output. */
   #drained: Promise<unknown> = Promise.resolve()
+  #isClosed = false
   readonly #onLine: (source: Process, line: Line, text: string) => void
   readonly #onEnd: (server: Server, ended: Ended) => void
 
@@ -136,7 +137,7 @@ export class Server {
   }
 
   start(): void {
-    if (this.isRunning) return
+    if (this.isRunning || this.#isClosed) return
     const { controlDir, env, main, nodeOptions } = this.settings
     const incarnation = ++this.incarnation
     const asked = { toEnd: false }
@@ -227,8 +228,10 @@ export class Server {
     if (this.isRunning) this.#child?.kill("SIGKILL")
   }
 
-  /** Call it after the process was stopped or killed. */
+  /** Also ends the process for good, because a fault that is still under way may start it again. */
   async closeLog(): Promise<void> {
+    this.#isClosed = true
+    this.killNow()
     await this.#drained
     return new Promise((resolve) => this.#log.end(() => resolve()))
   }

@@ -15,8 +15,7 @@
  * the caller reported. That includes *strangers*: servers that are neither in the configuration nor
  * in `urls`. A stranger may be a candidate that was added by a log entry that has not arrived here
  * yet, the leader that is adding this very server, or a removed server that has yet to learn of its
- * removal. Only the latest few strangers are remembered. Once this server is a member, it also
- * forgets those that it can't reach.
+ * removal. Only the latest few strangers are remembered, and each only while it can be reached.
  */
 import * as Address from "../../../domain/Address.ts"
 import * as Configuration from "../../../domain/Configuration.ts"

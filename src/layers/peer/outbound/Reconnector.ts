@@ -11,8 +11,7 @@ import { attempt } from "./ConnectionAttempt.ts"
 
 /**
  * Connects to the peer again and again. Returns when the peer has no address left, or is not a
- * member and cannot be reached. A server that waits to be added keeps calling such a peer. It may
- * be the leader, which won't report its address again while its own connection works.
+ * member and cannot be reached.
  */
 export const keepConnected = Effect.fnUntraced(function*(state: TransportState, outbox: Outbox.Outbox) {
   const { addresses } = state
@@ -35,7 +34,7 @@ export const keepConnected = Effect.fnUntraced(function*(state: TransportState, 
     const isOver = wasConnected || addresses.all(peer).every((one) => tried.has(one))
     if (isOver || refusal?.reason === "CallerDisk") yield* state.onFailure(peer, refusal)
     if (!isOver) continue
-    if (!wasConnected && state.standing() !== "Waiting" && !addresses.unreachable(peer)) return
+    if (!wasConnected && !addresses.unreachable(peer)) return
     tried.clear()
     if (isSteady) pauses = 0
     const delayMs = Backoff.pauseMs({ firstMs: retryMsMin, longestMs: retryMsMax }, pauses++)
