@@ -111,7 +111,7 @@ const inboxOf = (state: TransportState, { onCall, onMessage }: CallingBack): Pee
   urlOf: (one) => state.addresses.of(one),
   greet: (hello, diskId) => Effect.tap(state.greet(hello, diskId), () => onCall(hello.from)),
   refuseOwnId: state.refuseOwnId,
-  beforeHearing: (from, diskId, level) => state.beforeHearing(from, diskId, level) ?? onMessage(from),
+  beforeHearing: (from, diskId, level, url) => state.beforeHearing(from, diskId, level) ?? onMessage(from, url),
   heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
   deliver: (event) => {
     if (event._tag === "Received" && state.isAdmitted(event.from)) state.deliver(event)

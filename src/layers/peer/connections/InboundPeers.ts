@@ -119,6 +119,8 @@ interface Caller {
   readonly diskId: DiskId
   /** The highest feature level that the caller supports. */
   readonly level: number
+  /** The address that the caller has reported. */
+  readonly url: string | undefined
 }
 
 /**
@@ -200,10 +202,10 @@ export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
   const welcome = Effect.fnUntraced(function*(hello: PeerRpc.Greeting, certificate?: X509Certificate) {
     const problem = greetingProblem(inbox, hello, certificate)
     if (problem !== undefined) return yield* problem
-    const { diskId = "", from, level = 0 } = hello
+    const { diskId = "", from, level = 0, url } = hello
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${from} did not say which disk it has`)
     const welcome = yield* inbox.greet(hello, diskId)
-    return { token: open({ from, diskId, level }), ...welcome, joinsFragments: true }
+    return { token: open({ from, diskId, level, url }), ...welcome, joinsFragments: true }
   })
 
   const deliver = (from: NodeId, bytes: Uint8Array): Effect.Effect<void> | undefined => {
@@ -233,8 +235,8 @@ export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
     receive: (token, messages) => {
       const caller = callers.get(token)
       if (caller === undefined) return Effect.fail(unknownToken)
-      const { diskId, from, level } = caller
-      const first = inbox.beforeHearing(from, diskId, level)
+      const { diskId, from, level, url } = caller
+      const first = inbox.beforeHearing(from, diskId, level, url)
       if (first === undefined) return deliver(from, messages)
       return Effect.andThen(first, Effect.suspend(() => deliver(from, messages) ?? Effect.void))
     }

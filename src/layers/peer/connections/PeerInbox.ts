@@ -90,12 +90,14 @@ export class PeerInbox extends Context.Service<PeerInbox, {
    * Returns a check that must succeed before messages from `from` with that disk are accepted, or
    * `undefined` if none is needed. A check is needed if, since its `Hello`, `from` has become a
    * member, has shown up with another disk, or no longer supports the cluster's feature level.
-   * `level` is the feature level in that `Hello`. The effect may also start a call back to `from`.
+   * `level` and `url` are the feature level and the address in that `Hello`. The effect may also
+   * start a call back to `from`.
    */
   readonly beforeHearing: (
     from: NodeId,
     diskId: DiskId,
-    level?: number
+    level?: number,
+    url?: string
   ) => Effect.Effect<void, Refused> | undefined
   /** Counts messages of `from` that have arrived, and their bytes. */
   readonly heard?: (from: NodeId, messages: number, bytes: number) => void

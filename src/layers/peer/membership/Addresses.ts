@@ -171,7 +171,7 @@ export class Addresses {
   /**
    * Records that `id` was not reached at any of its addresses. Returns true if this server should
    * keep trying. There is no need to keep calling a non-member, because it calls this server when
-   * it is back. A stranger's address is forgotten, and learned again from that call.
+   * it is back. A stranger's address is forgotten, and learned again from its next call or message.
    */
   unreachable(id: NodeId): boolean {
     if (this.isStranger(id)) this.#learned.delete(id)

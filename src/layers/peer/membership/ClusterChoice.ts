@@ -14,6 +14,9 @@
  *   no election.
  * - Some voters do not answer: a majority begins without them after a grace period. The period
  *   gives slow voters time to start, because they may hold data.
+ *
+ * This server also asks an unlisted server that sends it messages, because that may be the leader
+ * which has added it. Such an answer can make this server wait or join, but never begin a cluster.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"

@@ -115,12 +115,16 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       return state.addresses.isMember(peer) ? Effect.andThen(compared, open(peer)) : compared
     })
   /**
-   * Calls back the sender of a message, if this server waits to be added and doesn't call it yet.
-   * Such a server hears only peers that have answered its call, and its list may lack the leader. A
-   * server that may still begin a cluster calls nobody back, so that only its list decides on that.
+   * Handles a message from a peer that this server doesn't call, such as a leader that it doesn't
+   * know yet. The peer's address was forgotten if a call failed, so this restores it from the
+   * peer's `Hello`. A new server also calls back, because it hears only peers that have answered
+   * its call.
    */
-  const onMessage = (peer: NodeId): Effect.Effect<void> | undefined =>
-    state.isWaiting() && !outboxes.has(peer) ? Effect.asVoid(open(peer)) : undefined
+  const onMessage = (peer: NodeId, url: string | undefined): Effect.Effect<void> | undefined => {
+    if (outboxes.has(peer)) return undefined
+    if (state.addresses.of(peer) === undefined) state.addresses.report(peer, url)
+    return state.isNew() ? Effect.asVoid(open(peer)) : undefined
+  }
   const supportedLevels = (): ReadonlyMap<NodeId, number> =>
     new Map(Array.from(outboxes.values()).flatMap(({ level, peer }) => level === undefined ? [] : [[peer, level]]))
   const supportedMachines = (): ReadonlyMap<NodeId, Readonly<Record<string, number>>> =>

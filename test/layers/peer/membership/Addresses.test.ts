@@ -218,14 +218,18 @@ for (const [kind, layer] of layers) {
           })
         ))
 
-      it.live("is called again after a failed call, while this server waits to be added", () =>
+      it.live("is called again after a failed call, if it goes on sending", () =>
         Effect.gen(function*() {
-          const n2 = yield* startNode({ id: "n2", urls: new Map() })
+          const n2 = yield* startNode({ id: "n2", urls: new Map(), disk: yield* admittedDisk("n2") })
+          yield* n2.reconfigure(at({ n2: n2.url }))
+          yield* listen(n2)
           const leader = yield* dead
           const client = yield* rawClient(n2.url, PeerRpc.PeerRpcs)
-          yield* client.Hello({ ...hello, from: "leader", url: leader.url })
-          yield* n2.send("leader", heartbeat(1))
-          assert.lengthOf(yield* Queue.takeN(leader.calls, 3), 3)
+          const { token } = yield* client.Hello({ ...hello, from: "leader", url: leader.url })
+          const messages = MessageFrame.encode([MessageCodec.toWire(heartbeat(1))])
+          const exchange = Effect.andThen(client.Deliver({ token, messages }), n2.send("leader", heartbeat(1)))
+          yield* Effect.forkChild(Effect.forever(Effect.delay(exchange, 10)))
+          assert.deepStrictEqual(yield* Queue.takeN(leader.calls, 3), [1, 2, 3])
         }))
 
       it.live("keeps its conversation until too many other non-members have called", () =>

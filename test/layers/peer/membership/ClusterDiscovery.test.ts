@@ -108,8 +108,11 @@ const totalAt = ({ node }: Started) =>
 /** Adds the servers in one call, as the documentation shows it. */
 const addAll = ({ node }: Started, urls: ReadonlyMap<string, string>, ...ids: ReadonlyArray<string>) =>
   node.reconfigure(ids.map((id) => ({ _tag: "Add", id, address: urls.get(id) ?? "", becomes: "Voter" }))).pipe(
-    // A new leader accepts no change before it has committed an entry.
-    Effect.retry({ while: (error) => error._tag === "ChangeRefused" && error.reason === "NotReady" })
+    // A new leader accepts no change before it has committed an entry, and the previous change.
+    Effect.retry({
+      while: (error) => error._tag === "ChangeRefused" && (error.reason === "NotReady" || error.reason === "Pending"),
+      schedule: Schedule.spaced(20)
+    })
   )
 
 const votes = (started: Started, id: string) => until(started, ({ configuration }) => configuration.voters.includes(id))
@@ -218,6 +221,18 @@ describe("a new server whose list lacks the leader", () => {
         assert.strictEqual(yield* totalAt(n3), 42)
       }))
   }
+
+  it.live("joins although no other server of its list answers", () =>
+    Effect.gen(function*() {
+      const all = yield* machines(3)
+      yield* withData(all)
+      const n1 = yield* all.start("n1", ["n1"])
+      yield* leads(n1)
+      const n3 = yield* all.start("n3", ["n2", "n3"])
+      yield* addAll(n1, all.urls, "n3")
+      yield* votes(n3, "n1")
+      assert.strictEqual(yield* totalAt(n3), 42)
+    }))
 })
 
 describe("a new cluster", () => {
