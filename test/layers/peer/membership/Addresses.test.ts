@@ -228,7 +228,7 @@ for (const [kind, layer] of layers) {
           const { token } = yield* client.Hello({ ...hello, from: "leader", url: leader.url })
           const messages = MessageFrame.encode([MessageCodec.toWire(heartbeat(1))])
           const exchange = Effect.andThen(client.Deliver({ token, messages }), n2.send("leader", heartbeat(1)))
-          yield* Effect.forkChild(Effect.forever(Effect.delay(exchange, 10)))
+          yield* Effect.forkChild(Effect.repeat(Effect.delay(exchange, 10), { times: 1000 }))
           assert.deepStrictEqual(yield* Queue.takeN(leader.calls, 3), [1, 2, 3])
         }))
 

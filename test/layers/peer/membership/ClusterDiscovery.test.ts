@@ -108,7 +108,7 @@ const totalAt = ({ node }: Started) =>
 /** Adds the servers in one call, as the documentation shows it. */
 const addAll = ({ node }: Started, urls: ReadonlyMap<string, string>, ...ids: ReadonlyArray<string>) =>
   node.reconfigure(ids.map((id) => ({ _tag: "Add", id, address: urls.get(id) ?? "", becomes: "Voter" }))).pipe(
-    // A new leader accepts no change before it has committed an entry, and the previous change.
+    // A leader refuses a change until it has committed its first entry and the previous change.
     Effect.retry({
       while: (error) => error._tag === "ChangeRefused" && (error.reason === "NotReady" || error.reason === "Pending"),
       schedule: Schedule.spaced(20)
