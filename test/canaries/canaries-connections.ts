@@ -61,6 +61,17 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /accepts nothing longer than an introduction/
   },
   {
+    id: "W2f",
+    rule: "connection",
+    bug: "a new server doesn't call back a leader that its list lacks",
+    file: "src/layers/peer/outbound/Outboxes.ts",
+    find: "state.isNew() ? Effect.asVoid(open(peer)) : undefined",
+    replace: "undefined",
+    caughtBy: "tests",
+    tests: ["test/layers/peer/membership/ClusterDiscovery.test.ts"],
+    property: /joins although no other server of its list answers/
+  },
+  {
     id: "W3a",
     rule: "callers",
     bug: "answered batches count as in flight, so the next one is never sent",

@@ -16,7 +16,8 @@
  *   gives slow voters time to start, because they may hold data.
  *
  * This server also asks an unlisted server that sends it messages, because that may be the leader
- * which has added it. Such an answer can make this server wait or join, but never begin a cluster.
+ * which has added it. Its answer counts only if it says so, because this server would never ask it
+ * again, and an outdated answer could keep a new cluster from beginning.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -100,10 +101,15 @@ export class ClusterChoice {
     }
   }
 
+  #remember(peer: NodeId, answer: Answer): void {
+    if (answer === "CountsThis" || Configuration.isMember(this.list, peer)) this.#answers.set(peer, answer)
+    else this.#answers.delete(peer)
+  }
+
   /** Records an answer. Returns true if the answer allows this server to take part. */
   record(peer: NodeId, report: Report): boolean {
     const answer = this.#judge(peer, report)
-    this.#answers.set(peer, answer)
+    this.#remember(peer, answer)
     return answer === "Agrees" || answer === "HasBegun" || answer === "CountsThis"
   }
 
@@ -112,7 +118,7 @@ export class ClusterChoice {
    * may hold data, so it is treated as a member of another cluster, and this server begins none.
    */
   recordOtherCluster(peer: NodeId, { standing }: Pick<Refused, "standing">): void {
-    this.#answers.set(peer, standing === "New" ? "Differs" : standing === "Waiting" ? "Waits" : "IsElsewhere")
+    this.#remember(peer, standing === "New" ? "Differs" : standing === "Waiting" ? "Waits" : "IsElsewhere")
   }
 
   endGracePeriod(): void {

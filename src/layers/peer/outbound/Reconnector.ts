@@ -3,6 +3,7 @@
  * other, then waits, and starts over.
  */
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Random from "effect/Random"
 import * as Backoff from "../../../services/time/Backoff.ts"
 import type * as Outbox from "../messages/Outbox.ts"
@@ -34,11 +35,14 @@ export const keepConnected = Effect.fnUntraced(function*(state: TransportState, 
     const isOver = wasConnected || addresses.all(peer).every((one) => tried.has(one))
     if (isOver || refusal?.reason === "CallerDisk") yield* state.onFailure(peer, refusal)
     if (!isOver) continue
-    if (!wasConnected && !addresses.unreachable(peer)) return
+    const isWanted = wasConnected || addresses.unreachable(peer)
     tried.clear()
     if (isSteady) pauses = 0
-    const delayMs = Backoff.pauseMs({ firstMs: retryMsMin, longestMs: retryMsMax }, pauses++)
+    // Wait before giving up too. Otherwise each message from the peer would start a new call.
+    const delayMs = isWanted ? Backoff.pauseMs({ firstMs: retryMsMin, longestMs: retryMsMax }, pauses++) : retryMsMax
     const jitter = yield* Random.nextBetween(0.75, 1.25)
-    yield* Effect.timeoutOption(outbox.retryNow.await, jitter * (refusal === undefined ? delayMs : refusedRetryMs))
+    const pauseMs = jitter * (refusal === undefined ? delayMs : refusedRetryMs)
+    const isWoken = Option.isSome(yield* Effect.timeoutOption(outbox.retryNow.await, pauseMs))
+    if (!isWanted && !isWoken && !addresses.isMember(peer)) return
   }
 })

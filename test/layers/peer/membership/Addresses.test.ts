@@ -232,6 +232,29 @@ for (const [kind, layer] of layers) {
           assert.deepStrictEqual(yield* Queue.takeN(leader.calls, 3), [1, 2, 3])
         }))
 
+      it.live("is not called again at each of its messages", () =>
+        Effect.gen(function*() {
+          const n2 = yield* startNode({
+            id: "n2",
+            urls: new Map(),
+            disk: yield* admittedDisk("n2"),
+            retryMsMax: 3_600_000
+          })
+          yield* n2.reconfigure(at({ n2: n2.url }))
+          yield* listen(n2)
+          const leader = yield* dead
+          const client = yield* rawClient(n2.url, PeerRpc.PeerRpcs)
+          const { token } = yield* client.Hello({ ...hello, from: "leader", url: leader.url })
+          const messages = MessageFrame.encode([MessageCodec.toWire(heartbeat(1))])
+          const exchange = Effect.andThen(client.Deliver({ token, messages }), n2.send("leader", heartbeat(1)))
+          yield* Effect.andThen(exchange, Queue.take(leader.calls))
+          yield* Effect.repeat(exchange, { times: 100 })
+          assert.deepStrictEqual(yield* Queue.clear(leader.calls), [])
+          // A new `Hello` shows that the server runs, and ends the pause.
+          yield* client.Hello({ ...hello, from: "leader", url: leader.url })
+          assert.strictEqual(yield* Queue.take(leader.calls), 2)
+        }))
+
       it.live("keeps its conversation until too many other non-members have called", () =>
         Effect.gen(function*() {
           const n2 = yield* startNode({ id: "n2", urls: new Map() })

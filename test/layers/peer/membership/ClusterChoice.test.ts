@@ -58,6 +58,23 @@ describe("a new cluster", () => {
   })
 })
 
+describe("a server that is not on the list", () => {
+  it("can neither begin a cluster nor keep one from beginning", () => {
+    assert.deepStrictEqual(verdicts(three, { n4: agrees, n5: memberOf(three, true) }), ["Asking", "Asking"])
+    for (const n4 of [waiting, memberOf(["n4"], false)]) {
+      assert.deepStrictEqual(verdicts(three, { n4, n1: agrees, n3: agrees }), ["Begins", "Begins"])
+    }
+  })
+
+  it("makes this server join for as long as it counts it as a member", () => {
+    const choice = new ClusterChoice("n2", ofVoters(three), false)
+    choice.record("n4", memberOf(["n4"], true))
+    assert.strictEqual(choice.verdict, "Joins")
+    choice.record("n4", memberOf(["n4"], false))
+    assert.strictEqual(choice.verdict, "Asking")
+  })
+})
+
 describe("an existing cluster", () => {
   const grown = [
     ["from one to three", three, ["n1"]],
