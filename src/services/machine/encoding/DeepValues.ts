@@ -39,6 +39,10 @@ const mayBeDeep = (bytes: Uint8Array): boolean => {
   return false
 }
 
+/** A conversion, such as from base64, can hide the brackets of JSON text from `mayBeDeep`. */
+const mayHideBrackets = ({ ast }: Schema.Constraint): boolean =>
+  allParts(ast).some((part) => part.encoding !== undefined && allParts(part).some(hasAnyDepth))
+
 /** Effect wraps an overflow inside a schema's transformation in an error with a `Cause`. */
 const isOverflow = (error: unknown): boolean => {
   const { cause } = propertiesOf(error)
@@ -64,7 +68,8 @@ export const addTo = <T>(
       // Other failures pass here, because the ordinary check of the schema refuses those bytes.
       onFailure: isOverflow
     })
-  const ofAnyBytes: Limit["ofBytes"] = (bytes) => mayBeDeep(bytes) && isDeep(bytes) ? problem : undefined
+  const mayHide = mayHideBrackets(schema)
+  const ofAnyBytes: Limit["ofBytes"] = (bytes) => (mayHide || mayBeDeep(bytes)) && isDeep(bytes) ? problem : undefined
   return {
     ofAnyBytes,
     ofValue: limit?.ofValue ?? (() => undefined),

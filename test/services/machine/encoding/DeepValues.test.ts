@@ -21,7 +21,11 @@ const nested = (depth: number): Schema.Json => JSON.parse(textOf(depth))
 it.effect.each<{ readonly name: string; readonly value: Schema.Codec<unknown, unknown> }>([
   { name: "Json", value: Schema.Json },
   { name: "Unknown", value: Schema.Unknown },
-  { name: "JSON in a text", value: Schema.fromJsonString(Schema.Unknown) }
+  { name: "JSON in a text", value: Schema.fromJsonString(Schema.Unknown) },
+  {
+    name: "JSON in base64",
+    value: Schema.StringFromBase64.pipe(Schema.decodeTo(Schema.fromJsonString(Schema.Unknown)))
+  }
 ])("a server refuses $name that is nested more than 1000 levels deep", ({ value }) => {
   const payload = { value }
   const Notes = Machine.make("notes", {
