@@ -55,11 +55,10 @@ export const requestDepthMax = 1000
 export const outputDepthMax = 1200
 
 /**
- * The most values in a payload that `layerRpc` passes on, because each takes a few microseconds of
- * a server's only thread. It is higher than the limit of the JSON route, because apps already send
- * large lists by RPC. A command of the default size holds fewer, even with one byte for each.
+ * `layerRpc` warns of a payload with more values, because each takes a few microseconds of a
+ * server's only thread. It can't refuse one, because apps send large lists by RPC.
  */
-export const rpcValuesMax = 1_100_000
+export const rpcValuesWarned = 500_000
 
 /** The most bytes of an initial state, which goes into the log command that creates the machine. */
 export const initialBytesMax = 1 << 20

@@ -6,25 +6,40 @@ import type * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { exceeds } from "../machine/encoding/Nesting.ts"
-import { rpcValuesMax } from "../machine/Limits.ts"
+import { rpcValuesWarned } from "../machine/Limits.ts"
 import { type Call, received } from "./Client.ts"
 import { MachineError } from "./MachineError.ts"
 import { strictPayloads } from "./PayloadChecks.ts"
 import type { Procedure } from "./Procedures.ts"
 
-/**
- * Warns once for each struct that `RpcServer` has dropped an unknown field. A refusal would stop
- * apps whose callers send further fields on purpose.
- */
-class DroppedFields {
+/** Warns of payloads that a server takes only because a refusal would stop existing apps. */
+class Warnings {
+  readonly #machine: string
   readonly #waiting: Array<string> = []
+  #hasSeenLarge = false
 
-  note(machine: string, field: string, known: ReadonlyArray<string>): void {
+  constructor(machine: string) {
+    this.#machine = machine
+  }
+
+  /** Called once for each struct from which `RpcServer` has dropped an unknown field. */
+  noteDropped(field: string, known: ReadonlyArray<string>): void {
     this.#waiting.push(
-      `RpcServer has dropped the field ${field} from a call of the machine ${machine}, because this program's schema `
-        + `has only the fields ${known.join(", ")} there. `
+      `RpcServer has dropped the field ${field} from a call of the machine ${this.#machine}, because this program's `
+        + `schema has only the fields ${known.join(", ")} there. `
         + "If a newer page sends it, publish that page only once every server has the new release. To refuse such "
         + "calls, serve protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: \"error\" })"
+    )
+  }
+
+  /** Warns of the first payload with too many values. */
+  checkSize(tag: string, payload: unknown): void {
+    if (this.#hasSeenLarge || !exceeds(payload, { valuesMax: rpcValuesWarned })) return
+    this.#hasSeenLarge = true
+    this.#waiting.push(
+      `a call of ${tag} of the machine ${this.#machine} has more than ${rpcValuesWarned} values, and can block this `
+        + "server for seconds. Send such a list in several calls, and limit the size of requests: with "
+        + "HttpIncomingMessage.MaxBodySize over HTTP, and with maxPayload over a WebSocket"
     )
   }
 
@@ -43,7 +58,7 @@ interface OverRpc<R> {
 interface Owner {
   readonly name: string
   readonly client: Context.Key<unknown, object>
-  readonly dropped: DroppedFields
+  readonly warnings: Warnings
 }
 
 /**
@@ -55,12 +70,10 @@ const Owner = Context.Service<Owner>("titan/MachineOfRpc")
 
 const handlerOf =
   (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
-    if (exceeds(payload, { valuesMax: rpcValuesMax })) {
-      return Effect.fail(new MachineError({ reason: "TooLarge", outcome: "not-applied" }))
-    }
     const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
-    const call = (client: object): Call =>
-      (owner ?? self).dropped.warnBefore(Reflect.get(client, tag)(payload, undefined, received))
+    const { warnings } = owner ?? self
+    warnings.checkSize(tag, payload)
+    const call = (client: object): Call => warnings.warnBefore(Reflect.get(client, tag)(payload, undefined, received))
     if (owner === undefined || owner.client.key === self.client.key) return call(own)
     return Effect.contextWith((context: Context.Context<never>) => {
       // Use the client of the procedure's own machine. If the context has none, and the procedure
@@ -78,11 +91,11 @@ export const overRpc = <R>(
   procedures: ReadonlyArray<Procedure>,
   client: Context.Key<R, object>
 ): OverRpc<R> => {
-  const self: Owner = { name, client, dropped: new DroppedFields() }
+  const self: Owner = { name, client, warnings: new Warnings(name) }
   // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
   // `Procedures.problem` has checked that each procedure has them.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
-  const strict = strictPayloads((field, known) => self.dropped.note(name, field, known))
+  const strict = strictPayloads((field, known) => self.warnings.noteDropped(field, known))
   const group = RpcGroup.make(
     ...rpcs.map((rpc) =>
       rpc.setPayload(strict(rpc.payloadSchema))

@@ -119,14 +119,15 @@ const paired = (payloadSchema: Procedure["payloadSchema"], version: number): Pro
 /**
  * Returns a command's procedure as it travels over RPC. `RpcClient` fills in defaults, which can
  * differ in each call, such as a generated id. A repeated call would then look like another payload
- * under the same idempotency key. So a payload with a key also lists the fields that were filled in
- * (`FilledFields.ts`). An old server ignores that list.
+ * under the same idempotency key. So a payload with a key and such a default also lists the fields
+ * that were filled in (`FilledFields.ts`). An old server ignores that list. Other payloads have no
+ * list, because Effect's option `fingerprintPayloads` refuses a peer with another layout.
  */
 export const marked = (procedure: Procedure, version: number | undefined): Procedure => {
   const { payloadSchema } = plain(procedure)
   const withPayload = (schema: Procedure["payloadSchema"]): Procedure =>
     (procedure as unknown as Rpc.Rpc<string>).setPayload(schema)
-  if (!hasKey(procedure) || !isStruct(payloadSchema) || !allParts(payloadSchema.ast).some(FilledFields.defaultOf)) {
+  if (!hasKey(procedure) || !isStruct(payloadSchema) || !allParts(payloadSchema.ast).some(FilledFields.isGenerated)) {
     return version === undefined ? procedure : withPayload(paired(payloadSchema, version))
   }
   const list = { [FilledFields.listName]: Schema.optionalKey(Schema.Array(Schema.String)) }

@@ -21,7 +21,7 @@ import { valuesOf } from "../machine/state/builtInValues.ts"
 
 const Count = Rpc.make("Count", { success: Schema.Int })
 const price = Schema.BigDecimal
-const note = Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("")))
+const note = Schema.String.pipe(Schema.withConstructorDefault(Effect.sync(() => "")))
 const commands = [
   Rpc.make("Bid", { payload: { price } }),
   Rpc.make("Pay", { payload: { price }, primaryKey: () => "pay" }),
@@ -86,30 +86,21 @@ it.effect("a server warns once of a field that RpcServer drops, and the warning'
   }).pipe(Effect.provide(Logger.layer([logger])), served)
 })
 
-it.effect("layerRpc refuses more values than fit into a command, and takes a large list", () =>
-  Effect.gen(function*() {
+const roomy = Machine.serve([ShopLive], (machines) => TestCluster.layer({ machines, size: 1, valueBytesMax: 8 << 20 }))
+
+it.effect("layerRpc warns once of a huge list, and takes it if it fits into a command", () => {
+  const warnings: Array<string> = []
+  const logger = Logger.make(({ message }) => void (/values/.test(String(message)) && warnings.push(String(message))))
+  return Effect.gen(function*() {
     const client = yield* Effect.provide(RpcTest.makeClient(Shop.protocol), Shop.layerRpc)
     const load = (length: number) => client.Load({ rows: Array.from({ length }, () => ({ n: 1 })) })
-    const { outcome, reason } = yield* Effect.flip(load(600_000))
-    assert.deepStrictEqual([reason, outcome], ["TooLarge", "not-applied"])
     yield* load(30_000)
-    assert.strictEqual(yield* client.Count(), 1)
-  }).pipe(served))
-
-it.effect("layerRpc takes as many numbers as fit into a command", () => {
-  const Levels = Machine.make("levels", {
-    commands: [Rpc.make("Set", { payload: { all: Schema.Array(Schema.Int) } })],
-    queries: [Count]
-  })
-  const LevelsLive = Levels.implement({ state: Schema.Int, initial: 0 })({
-    Set: (_, { all }) => Result.succeed({ state: all.length }),
-    Count: (count) => Result.succeed(count)
-  })
-  return Effect.gen(function*() {
-    const client = yield* Effect.provide(RpcTest.makeClient(Levels.protocol), Levels.layerRpc)
-    yield* client.Set({ all: Array.from({ length: 1 << 20 }, () => 1) })
-    assert.strictEqual(yield* client.Count(), 1 << 20)
-  }).pipe(Effect.provide(Machine.serve([LevelsLive], (machines) => TestCluster.layer({ machines, size: 1 }))))
+    assert.deepStrictEqual(warnings, [])
+    yield* Effect.andThen(load(600_000), load(260_000))
+    assert.strictEqual(yield* client.Count(), 3)
+    assert.lengthOf(warnings, 1)
+    assert.include(warnings[0], "a call of Load of the machine shop has more than 500000 values")
+  }).pipe(Effect.provide([Logger.layer([logger]), roomy]))
 })
 
 it("an OpenRPC document has one definition of a schema that several payloads share", () => {
@@ -155,9 +146,21 @@ const formats = [RpcSerialization.layerJson, RpcSerialization.layerSchemaBinary(
 /** Returns what travels and what arrives, or nothing if the value can't be sent. */
 const tripOf = (codec: AnySchema, value: unknown) =>
   Result.getOrUndefined(Result.try(() => {
-    const sent = structuredClone(Schema.encodeSync(codec)(value))
+    const encoded = Schema.encodeSync(codec)(value)
+    // Bytes are a view of a shared buffer, all of which `structuredClone` would copy.
+    const sent = encoded instanceof Uint8Array ? new Uint8Array(encoded) : structuredClone(encoded)
     return { sent, arrived: Schema.encodeSync(codec)(Schema.decodeSync(codec)(sent)) }
   }))
+
+it("a payload with a key and a constant default travels as its own schema says", () => {
+  const currency = Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("EUR")))
+  const Pay = Rpc.make("Pay", { payload: { cents: Schema.Int, currency }, primaryKey: () => "pay" })
+  const served = Object(Machine.contract("any", { commands: [Pay], queries: [Count] }).protocol.requests.get("Pay"))
+  for (const format of formats) {
+    const sentWith = (schema: AnySchema) => tripOf(format(schema), schema.make({ cents: 1 }))?.sent
+    assert.deepStrictEqual(sentWith(served.payloadSchema), sentWith(Pay.payloadSchema) ?? assert.fail("not sent"))
+  }
+})
 
 it("every value that an RpcClient can send travels as it would without the checks", () => {
   const objectKeys = Schema.ReadonlyMap(Schema.Struct({ id: Schema.Int }), Schema.Int)

@@ -23,6 +23,12 @@ const notes = new WeakMap<object, Filled>()
 export const defaultOf = (ast: SchemaAST.AST): Effect.Effect<unknown, unknown> | undefined =>
   ast._tag === "Literal" ? undefined : ast.context?.constructorDefault
 
+/** Returns true if a field's default may differ in each call, unlike `Effect.succeed("EUR")`. */
+export const isGenerated = (ast: SchemaAST.AST): boolean => {
+  const byDefault = defaultOf(ast)
+  return byDefault !== undefined && !Exit.isExit(byDefault)
+}
+
 const partOf = (value: unknown, name: PropertyKey): unknown =>
   Predicate.hasProperty(value, name) ? value[name] : undefined
 

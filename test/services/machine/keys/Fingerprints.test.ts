@@ -95,6 +95,17 @@ describe("a repetition", () => {
       assert.strictEqual(yield* pay(euro), "KeyReused")
     }).pipe(running(euro, 1)))
 
+  it.effect("may come from a page that has filled in a constant default, even after a release has changed it", () =>
+    Effect.gen(function*() {
+      const dollar = tillWith({ currency: fixed("USD"), country: fixed("DE") })
+      const clickAt = ({ definition: { layerClient, layerRpc } }: Release) =>
+        Effect.flatMap(RpcTest.makeClient(euro.definition.protocol), (page) => outcomeOf(Reflect.get(page, "Pay")(a)))
+          .pipe(Effect.provide(Layer.provide(layerRpc, layerClient())))
+      assert.deepStrictEqual([yield* clickAt(euro), yield* clickAt(euro), yield* pay(euro)], [100, 100, 100])
+      yield* deploy(dollar)
+      assert.strictEqual(yield* clickAt(dollar), 100)
+    }).pipe(running(euro, 1)) as Effect.Effect<void>)
+
   const cents = (usual: number) => ({ cents: Schema.Int.pipe(Schema.withConstructorDefault(Effect.succeed(usual))) })
   const withTips = release({ commands: [keyed("Pay", cents(100)), keyed("Tip", cents(5))] })
 
