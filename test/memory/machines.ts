@@ -115,3 +115,15 @@ export const files = StateMachine.make({
   respond: (all) => all.length,
   shrinks: (file) => file === null
 })
+
+/** Its short command adds a hall with that many seats, which take eight bytes each. */
+export const halls = StateMachine.make({
+  command: Schema.Int,
+  result: Schema.Void,
+  query: Schema.Void,
+  answer: Schema.Int,
+  state: Schema.Array(Schema.Array(Schema.Int)),
+  initial: [],
+  apply: (all, seats) => ({ state: seats === 0 ? all : [...all, Array<number>(seats).fill(1)], result: undefined }),
+  respond: (all) => all.length
+})

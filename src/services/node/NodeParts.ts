@@ -52,6 +52,8 @@ import { Upgrades } from "./upgrades/Upgrades.ts"
 
 /** An assembled node: its main loops, and those parts that other code uses directly. */
 export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "compactor" | "disk"> {
+  /** Starts a fiber that ends with the node at the latest. */
+  readonly fork: (effect: Effect.Effect<void>) => unknown
   /** Measures the time without a known leader. */
   readonly leaderless: LeaderlessClock
   /** Notices that commits have stalled, or that this server is catching up. */
@@ -206,6 +208,7 @@ export const make = Effect.fnUntraced(function*(
     ...base,
     ...monitors,
     ...copying,
+    fork,
     missedCommands: MissedCommands.make(base),
     levels,
     timelines,

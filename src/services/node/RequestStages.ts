@@ -3,22 +3,21 @@
  * its last restore or recovery. An *envelope* is a header that names the client's schemas. Commands
  * pass these stages as a batch, and a single command is a batch of one:
  *
- * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), and then until any
- *    switch of versions has ended.
+ * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), then until any
+ *    switch of versions has ended, and then while a burst might exhaust the heap (`HeldBursts.ts`).
  * 2. **Translate**: check the envelope, and convert the command of an older client.
  * 3. **Admit** or refuse each command.
  * 4. **Register** it as waiting, or give it to a machine that runs it before it is appended.
  * 5. **Propose** the admitted commands, paced by origin (`Fairness.ts`). Commands of consecutive
  *    callers reach the core as one event.
  *
- * Reads are held in the same way. `ReadRequests.ts` admits them, and they are translated only when
- * the state machine is about to answer them.
+ * Reads are held for the first two reasons. `ReadRequests.ts` admits them, and they are translated
+ * only when the state machine is about to answer them.
  */
 import type { Proposal } from "../../domain/Event.ts"
 import * as ByteArena from "../../support/ByteArena.ts"
 import * as Envelope from "../machine/encoding/Envelope.ts"
 import { hostedBy } from "../machine/interface/HostedMachines.ts"
-import { currentOrigin } from "./Fairness.ts"
 import type { NodeParts } from "./NodeParts.ts"
 import * as ChangeRequests from "./requests/ChangeRequests.ts"
 import * as CommandAdmission from "./requests/CommandAdmission.ts"
@@ -56,14 +55,12 @@ const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
 
 /**
  * Returns the function that takes a batch of commands through stages 2 to 5 of this file's header.
- * It runs in the fiber of the caller.
  */
-const entering = (parts: NodeParts): CommandRequests.Enter => {
+const entering = (parts: NodeParts): CommandRegistration.Enter => {
   const { earlyCommands, machine, now, pacedWrites, turns } = parts
   const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
   const copy = ByteArena.make()
-  return (commands, resume, sharesMemory, head) => {
-    const origin = currentOrigin()
+  return (commands, resume, sharesMemory, origin, head) => {
     const batch: CommandRegistration.Batch = { resume, origin, nowMs: now() }
     // Allocate the exact length. With `push`, V8 would reserve 17 slots for a single command.
     const proposals = Array<CommandRegistration.Registered>(commands.length)

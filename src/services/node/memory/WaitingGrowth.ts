@@ -1,26 +1,22 @@
 /**
- * Estimates how much heap the machines' waiting commands will add. A short command can add far more
- * than its size, and the leader can't take it back once it is in the log. So each command reserves
- * as much as recent ones have added on average.
+ * Estimates how much heap each of the machines' waiting commands will add: as much as recent ones
+ * have added on average.
  */
-import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 import { bytesPerCommand } from "./HiddenGrowth.ts"
 import type { Gauge } from "./MemoryPlan.ts"
 
-/** Commands that add less reserve nothing, because the limit on waiting requests bounds them. */
+/** Commands that add less count as 0, because the limit on waiting requests bounds them. */
 const bytesMin = 4096
 
 export class WaitingGrowth {
-  /** The heap that the waiting commands have reserved. */
-  bytes = 0
-  /** The heap that the next command reserves. */
   each = 0
-  readonly #users: ReadonlyArray<MemoryUser>
+  readonly #applied: () => number
   /** The live heap and the number of applied commands when the heap last grew by 1/16. */
   #mark: { readonly live: number; readonly commands: number } | undefined
 
-  constructor(users: ReadonlyArray<MemoryUser>) {
-    this.#users = users
+  /** `applied` returns the number of commands that the machines have applied. */
+  constructor(applied: () => number) {
+    this.#applied = applied
   }
 
   /**
@@ -28,7 +24,7 @@ export class WaitingGrowth {
    * that were applied after the latest collection.
    */
   measure({ live, max }: Gauge, used: number): void {
-    const commands = this.#users.reduce((sum, { applied }) => sum + (applied?.().commands ?? 0), 0)
+    const commands = this.#applied()
     const mark = this.#mark ?? { live, commands }
     // A switch of versions begins a new count of commands.
     const count = commands - mark.commands
@@ -42,12 +38,5 @@ export class WaitingGrowth {
       ? Math.min(bytesPerCommand, (used - mark.live) / count)
       : Math.min(this.each, (used - mark.live + max / 4) / count)
     this.each = each < bytesMin ? 0 : Math.round(each)
-  }
-
-  /** Reserves heap for a command. Call the returned function when the command has ended. */
-  reserve(): () => void {
-    const { each } = this
-    this.bytes += each
-    return () => void (this.bytes -= each)
   }
 }

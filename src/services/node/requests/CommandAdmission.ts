@@ -86,7 +86,7 @@ const reservation = (
   state: NodeState.NodeState,
   command: Uint8Array
 ): Reservation => {
-  const reserved = machine.nodeHooks?.reserveRoom?.(command) ?? memory?.reserve(command)
+  const reserved = machine.nodeHooks?.reserveRoom?.(command) ?? memory?.bursts?.reserve(command)
   return reserved instanceof DiskFull && !isSettled(state) ? new Overloaded() : reserved
 }
 

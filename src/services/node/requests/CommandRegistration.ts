@@ -26,9 +26,23 @@ import type { Asked, Parts } from "./NodeRequests.ts"
  */
 export type Registered = { -readonly [K in keyof Proposal]: Proposal[K] }
 
+export type Caller = Resume<Uint8Array, ProposeError | SessionExpired>
+
+/**
+ * Passes a batch of commands into the node, and returns the proposals for those that were admitted
+ * and now wait for the log.
+ */
+export type Enter = (
+  commands: ReadonlyArray<Asked>,
+  resume: Caller,
+  sharesMemory: boolean,
+  origin: Origin,
+  head?: Uint8Array
+) => ReadonlyArray<Proposal>
+
 /** The commands of one call share their caller and their time of arrival. */
 export interface Batch {
-  readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
+  readonly resume: Caller
   readonly origin: Origin
   readonly nowMs: number
 }

@@ -206,6 +206,7 @@ export interface Parts extends NodeBase {
   readonly pacedWrites: PacedWrites
   readonly compactor: Pick<Compactor, "failure" | "isLogStuck" | "take">
   readonly memory: MemoryKeeper | undefined
+  readonly fork: (effect: Effect.Effect<void>) => unknown
   readonly disk: DiskKeeper
   readonly handOvers: HandOvers
   readonly levels: Pick<FeatureLevels, "refusalOf">

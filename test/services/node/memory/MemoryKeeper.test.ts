@@ -89,27 +89,6 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     yield* whileTimePasses(add(10_000))
   }))
 
-it.effect("after short commands have added much, only a few may wait at a time, until later ones add little", () =>
-  Effect.gen(function*() {
-    const { add, collect, heapOf, leader, node } = yield* setup(undefined, {}, 10_000_000)
-    const put = KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key: "a", value: new Uint8Array(1) })
-    const accepted = (command: Effect.Effect<unknown, unknown>) =>
-      whileTimePasses(Effect.all(Array.from({ length: 20 }, () => Effect.isSuccess(command)), { concurrency: 20 }))
-        .pipe(Effect.map((all) => all.filter(Boolean).length))
-    yield* collect(100_000)
-    assert.strictEqual(yield* accepted(add(1)), 20)
-    // Each command has added 250 kB. That counts at once, before the next measurement.
-    heapOf(leader).usedShare = 0.51
-    heapOf(leader).collect(5_100_000)
-    assert.isBelow(yield* accepted(add(1)), 10)
-    // A quarter of the free memory holds about four such commands.
-    yield* collect(5_100_000)
-    assert.strictEqual(yield* accepted(add(1)), 4)
-    assert.strictEqual(yield* accepted(put), 20)
-    for (let i = 0; i < 10; i++) yield* Effect.andThen(accepted(add(1)), TestClock.adjust(300))
-    assert.strictEqual(yield* accepted(add(1)), 20)
-  }))
-
 it.effect.each([true, false])(
   "room for a snapshot depends on the state's objects alone; alone: %s",
   (isAlone) =>

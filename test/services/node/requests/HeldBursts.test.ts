@@ -1,0 +1,157 @@
+import { assert, it } from "@effect/vitest"
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
+import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
+import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
+import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
+import { leaderOf, others, settled } from "../../cluster.ts"
+import { FakeHeap } from "../memory/fakeHeap.ts"
+
+const MiB = 1 << 20
+
+/** A quarter of the free memory holds 14 commands of 1 MiB, and one more may always wait. */
+const heapBytes = 64 * MiB
+const firstStep = 15
+
+const setup = Effect.fnUntraced(function*(options: object = {}) {
+  const heap = new FakeHeap(heapBytes)
+  heap.usedShare = 0
+  const seen = new Set<number>()
+  const orders: PlainMachine.PlainMachine<{ count: number }, number> = {
+    initial: { count: 0 },
+    apply(state, bytes) {
+      // All servers share the fake heap, so only the first that applies a command adds to it.
+      if (!seen.has(state.count)) heap.usedShare += bytes / heapBytes
+      seen.add(state.count)
+      return ++state.count
+    }
+  }
+  const stateMachine = KeyValueStore.layerWithMachines({ orders })
+  const cluster = yield* Effect.provideService(
+    settled({ stateMachine, ...options }),
+    HeapSource,
+    () => Effect.succeed(heap)
+  )
+  const leader = yield* leaderOf(cluster)
+  const node = cluster.node(leader)
+  const add = (bytes = 0) => PlainMachine.on(node, "orders").propose(bytes)
+  yield* whileTimePasses(add())
+  const burst = (count: number, bytes = 0) =>
+    Effect.forEach(Arr.range(1, count), () => Effect.forkChild(add(bytes), { startImmediately: true }))
+  const lastIndex = Effect.map(node.status, ({ lastLogIndex }) => lastLogIndex)
+  /** Sends a burst, and returns how many of its commands enter the log before any is applied. */
+  const firstStepOf = Effect.fnUntraced(function*(count: number, bytes = 0) {
+    const before = yield* lastIndex
+    const fibers = yield* burst(count, bytes)
+    yield* TestClock.adjust(0)
+    const step = (yield* lastIndex) - before
+    return { step, exits: yield* whileTimePasses(Fiber.awaitAll(fibers)) }
+  })
+  return { add, burst, cluster, firstStepOf, heap, lastIndex, leader, node }
+})
+
+const outcomesOf = (exits: ReadonlyArray<Exit.Exit<unknown, { readonly _tag: string }>>) =>
+  exits.map((exit) => Exit.isSuccess(exit) ? "applied" : Object(exit.cause.reasons[0]).error?._tag)
+
+it.effect("a burst enters the log in steps and in its order, and no caller notices", () =>
+  Effect.gen(function*() {
+    const { firstStepOf } = yield* setup()
+    const { exits, step } = yield* firstStepOf(500)
+    assert.strictEqual(step, firstStep)
+    assert.deepStrictEqual(exits, Arr.range(2, 501).map(Exit.succeed))
+  }))
+
+it.effect("a burst that adds little raises the limit, until it is no longer needed", () =>
+  Effect.gen(function*() {
+    const { firstStepOf } = yield* setup()
+    yield* firstStepOf(500)
+    assert.strictEqual((yield* firstStepOf(100)).step, 100)
+    yield* TestClock.adjust("15 seconds")
+    assert.strictEqual((yield* firstStepOf(100)).step, firstStep)
+  }))
+
+it.effect("a burst that adds much lowers the limit before any collection", () =>
+  Effect.gen(function*() {
+    const { firstStepOf } = yield* setup()
+    yield* Effect.andThen(firstStepOf(40, MiB), TestClock.adjust(300))
+    assert.isAtMost((yield* firstStepOf(100)).step, firstStep / 2)
+  }))
+
+it.effect("the newest objects count as growth too", () =>
+  Effect.gen(function*() {
+    const { firstStepOf, heap } = yield* setup()
+    heap.youngBytes = 100 * MiB
+    yield* firstStepOf(100)
+    assert.strictEqual((yield* firstStepOf(100)).step, firstStep)
+  }))
+
+it.effect("a collection that finds much growth lowers a raised limit at once", () =>
+  Effect.gen(function*() {
+    const { firstStepOf, heap } = yield* setup()
+    yield* firstStepOf(100)
+    assert.strictEqual((yield* firstStepOf(40)).step, 40)
+    heap.usedShare = 0.7
+    heap.collect(0.7 * heapBytes)
+    assert.isBelow((yield* firstStepOf(100)).step, 50)
+  }))
+
+it.effect("a burst needs no time to pass", () =>
+  Effect.gen(function*() {
+    const { burst } = yield* setup({ size: 1 })
+    assert.lengthOf(yield* Fiber.joinAll(yield* burst(2000)), 2000)
+  }))
+
+it.effect("the store's commands pass a held burst", () =>
+  Effect.gen(function*() {
+    const { burst, lastIndex, node } = yield* setup()
+    const before = yield* lastIndex
+    yield* burst(100)
+    const put = KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key: "a", value: new Uint8Array(1) })
+    yield* Effect.forkChild(put, { startImmediately: true })
+    yield* TestClock.adjust(0)
+    assert.strictEqual((yield* lastIndex) - before, firstStep + 1)
+  }))
+
+it.effect("a held command whose caller gives up is not applied", () =>
+  Effect.gen(function*() {
+    const { add, burst } = yield* setup()
+    const fibers = yield* burst(100)
+    yield* Fiber.interruptAll(fibers.slice(firstStep))
+    assert.strictEqual(yield* whileTimePasses(add()), 1 + firstStep + 1)
+  }))
+
+it.effect("held commands count towards the limit of waiting requests", () =>
+  Effect.gen(function*() {
+    const { firstStepOf } = yield* setup({ waitingRequestsMax: 50 })
+    const { exits } = yield* firstStepOf(60)
+    assert.deepStrictEqual(outcomesOf(exits), [...Arr.replicate("applied", 50), ...Arr.replicate("Overloaded", 10)])
+  }))
+
+it.effect("held commands are not applied if the leader loses its majority", () =>
+  Effect.gen(function*() {
+    const { cluster, firstStepOf, leader } = yield* setup()
+    yield* Effect.forEach(others(cluster, leader), (id) => cluster.crash(id))
+    const { exits } = yield* firstStepOf(20)
+    assert.deepStrictEqual(outcomesOf(exits).slice(firstStep), Arr.replicate("NotLeader", 5))
+  }))
+
+it.effect("held commands are refused if the earlier ones take too long", () =>
+  Effect.gen(function*() {
+    const { cluster, firstStepOf, leader } = yield* setup({ requestTimeoutMs: 50 })
+    yield* Effect.forEach(others(cluster, leader), (id) => cluster.crash(id))
+    const { exits } = yield* firstStepOf(20)
+    assert.deepStrictEqual(outcomesOf(exits).slice(firstStep), Arr.replicate("Overloaded", 5))
+  }))
+
+it.effect("held commands fail as not applied when the node stops", () =>
+  Effect.gen(function*() {
+    const { burst, cluster, leader } = yield* setup()
+    const fibers = yield* burst(20)
+    yield* cluster.crash(leader)
+    assert.deepStrictEqual(outcomesOf(yield* Fiber.awaitAll(fibers.slice(firstStep))), Arr.replicate("Stopped", 5))
+  }))
