@@ -16,8 +16,8 @@
  *   gives slow voters time to start, because they may hold data.
  *
  * This server also asks an unlisted server that sends it messages, because that may be the leader
- * which has added it. Its answer counts only if it says so, because this server would never ask it
- * again, and an outdated answer could keep a new cluster from beginning.
+ * which has added it. That answer counts only if it names this server as a member. Any other could
+ * keep a new cluster from beginning, because this server stops asking once the messages stop.
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
@@ -66,7 +66,7 @@ const isSameSet = (a: ReadonlyArray<NodeId>, b: ReadonlyArray<NodeId>): boolean 
 export class ClusterChoice {
   readonly #id: NodeId
   readonly #answers = new Map<NodeId, Answer>()
-  readonly #needsAll: boolean
+  #needsAll: boolean
   #isGraceOver = false
   readonly list: Configuration.Configuration
 
@@ -102,7 +102,10 @@ export class ClusterChoice {
   }
 
   #remember(peer: NodeId, answer: Answer): void {
-    if (answer === "CountsThis" || Configuration.isMember(this.list, peer)) this.#answers.set(peer, answer)
+    const isListed = Configuration.isMember(this.list, peer)
+    // A cluster exists, and a silent voter may hold its data, even if `peer` removes this server.
+    if (!isListed && answer === "CountsThis") this.#needsAll = true
+    if (isListed || answer === "CountsThis") this.#answers.set(peer, answer)
     else this.#answers.delete(peer)
   }
 
@@ -114,8 +117,8 @@ export class ClusterChoice {
   }
 
   /**
-   * Records that `peer` uses another cluster id. If `peer` is too old to report its standing, it
-   * may hold data, so it is treated as a member of another cluster, and this server begins none.
+   * Records that `peer` uses another cluster id. A listed peer that is too old to report its
+   * standing may hold data, so it counts as a member of another cluster.
    */
   recordOtherCluster(peer: NodeId, { standing }: Pick<Refused, "standing">): void {
     this.#remember(peer, standing === "New" ? "Differs" : standing === "Waiting" ? "Waits" : "IsElsewhere")

@@ -71,7 +71,11 @@ describe("a server that is not on the list", () => {
     choice.record("n4", memberOf(["n4"], true))
     assert.strictEqual(choice.verdict, "Joins")
     choice.record("n4", memberOf(["n4"], false))
+    choice.record("n3", agrees)
+    choice.endGracePeriod()
     assert.strictEqual(choice.verdict, "Asking")
+    choice.record("n1", agrees)
+    assert.strictEqual(choice.verdict, "Begins")
   })
 })
 
