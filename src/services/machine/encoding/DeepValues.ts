@@ -22,8 +22,8 @@ const hasAnyDepth = (ast: SchemaAST.AST): boolean =>
   /^(Any|ObjectKeyword|Suspend|Unknown)$/.test(ast._tag)
   || /^effect\/schema\/(Defect|Json|MutableJson)$/.test(findRepresentation(ast)?.id ?? "")
 
-const needsLimit = ({ ast }: Schema.Constraint): boolean =>
-  ast.annotations?.["titan/hasNoDepthLimit"] !== true && allParts(ast).some(hasAnyDepth)
+const needsLimit = ({ ast }: Schema.Constraint, isUnbounded = hasAnyDepth): boolean =>
+  ast.annotations?.["titan/hasNoDepthLimit"] !== true && allParts(ast).some(isUnbounded)
 
 /**
  * SchemaBinary limits its own structures to about half of `requestDepthMax`, so the other levels
@@ -39,9 +39,13 @@ const mayBeDeep = (bytes: Uint8Array): boolean => {
   return false
 }
 
+/** A type of `Schema.declare` doesn't show what its values contain. */
+const isOpaque = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "Declaration" && ast.typeParameters.length === 0 && findRepresentation(ast) === undefined
+
 /** A conversion, such as from base64, can hide the brackets of JSON text from `mayBeDeep`. */
 const mayHideBrackets = ({ ast }: Schema.Constraint): boolean =>
-  allParts(ast).some((part) => part.encoding !== undefined && allParts(part).some(hasAnyDepth))
+  allParts(ast).some((part) => isOpaque(part) || (part.encoding !== undefined && allParts(part).some(hasAnyDepth)))
 
 /** Effect wraps an overflow inside a schema's transformation in an error with a `Cause`. */
 const isOverflow = (error: unknown): boolean => {
@@ -61,10 +65,11 @@ export const addTo = <T>(
   schema: Schema.Codec<T, unknown>,
   decode: Codec<T>["decode"]
 ): Limit | undefined => {
-  if (!needsLimit(schema)) return limit
+  if (!needsLimit(schema, (part) => hasAnyDepth(part) || isOpaque(part))) return limit
   const isDeep = (bytes: Uint8Array): boolean =>
     Result.match(Result.try(() => decode(bytes)), {
-      onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax }),
+      // A program's conversion may build a cycle from a flat request.
+      onSuccess: (value) => exceeds(value, { depthMax: requestDepthMax, skipsCycles: true }),
       // Other failures pass here, because the ordinary check of the schema refuses those bytes.
       onFailure: isOverflow
     })

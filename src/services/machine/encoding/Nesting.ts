@@ -4,6 +4,8 @@ import * as Redacted from "effect/Redacted"
 export interface Bounds {
   readonly valuesMax?: number
   readonly depthMax?: number
+  /** Visits each object only once, so that a cycle doesn't count as endless nesting. */
+  readonly skipsCycles?: boolean
 }
 
 const isContainer = (value: object): boolean =>
@@ -24,18 +26,19 @@ const partsOf = (value: object): ReadonlyArray<unknown> => {
  * date as one value. An instance of another class counts as two levels, because its schema needs
  * about twice the stack.
  */
-export const exceeds = (root: unknown, { depthMax = Infinity, valuesMax = Infinity }: Bounds): boolean => {
+export const exceeds = (root: unknown, bounds: Bounds): boolean => {
+  const { depthMax = Infinity, skipsCycles = false, valuesMax = Infinity } = bounds
   const open = [{ value: root, depth: 0 }]
   // A cycle of instances would never reach `valuesMax`.
-  const instances = new Set<object>()
+  const seen = new Set<object>()
   let count = 0
   for (let next = open.pop(); next !== undefined; next = open.pop()) {
     const { depth, value } = next
-    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || instances.has(value)) continue
+    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) continue
     const counts = isContainer(value)
     const parts = partsOf(value)
     if (counts) count += parts.length
-    else instances.add(value)
+    if (!counts || skipsCycles) seen.add(value)
     if (count > valuesMax || depth > depthMax) return true
     for (const part of parts) {
       if (typeof part === "object") open.push({ value: part, depth: depth + (counts ? 1 : 2) })

@@ -6,6 +6,7 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
 import * as Stream from "effect/Stream"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
@@ -51,6 +52,30 @@ it.effect.each<{ readonly name: string; readonly value: Schema.Codec<unknown, un
     for (const healthy of [{ value: nested(1000) }, wide, { value: textOf(5000) }]) yield* notes.Put(healthy)
     assert.strictEqual(yield* notes.Count({ value: nested(1000) }), 3)
   }).pipe(Effect.provide(Machine.serve([NotesLive], (machines) => TestCluster.layer({ machines }))))
+})
+
+const parsedAs = (to: Schema.Codec<unknown, unknown>, parse: (text: string) => unknown) =>
+  Schema.String.pipe(
+    Schema.decodeTo(to, { decode: SchemaGetter.transform(parse), encode: SchemaGetter.transform(String) })
+  )
+
+const problemOfText = (command: Schema.Codec<unknown, unknown>, text: string) =>
+  Contract.make({ command, result: Schema.Void, query: Schema.Null, answer: Schema.Null }).limits.command
+    ?.ofBytes(codec(Schema.String).encode(text))
+
+it("a server refuses a deep value of a declared type", () => {
+  const list = parsedAs(Schema.declare(Array.isArray), JSON.parse)
+  assert.include(problemOfText(list, textOf(1500)), "nested more than 1000 levels deep")
+  assert.isUndefined(problemOfText(list, textOf(900)))
+})
+
+it("a server takes a flat request from which a conversion builds a cycle", () => {
+  const withParent = (name: string) => {
+    const root = { name, children: Array<object>() }
+    root.children.push({ parent: root })
+    return root
+  }
+  assert.isUndefined(problemOfText(parsedAs(Schema.Any, withParent), "a"))
 })
 
 const json = Schema.fromJsonString(Schema.Json)
