@@ -88,7 +88,10 @@ const summarize = (node: NodeParts, peers: Status["peers"], timeMs: number): Out
 export const make = (node: NodeParts): Reports => ({
   measures: Effect.sync(() => ({
     counts: node.requests.counts,
-    waiting: { requests: node.requests.size, bytes: node.requests.bytes },
+    waiting: {
+      requests: node.requests.size + node.requests.held.count,
+      bytes: node.requests.bytes + node.requests.held.bytes
+    },
     sessions: node.applier.sessions().size,
     hashingSeconds: node.comparisons.hashingSeconds,
     subscriptions: node.subscriptions.counts,

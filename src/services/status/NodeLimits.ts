@@ -5,7 +5,11 @@ import type { NodeState } from "../../domain/NodeState.ts"
 import type { Limit } from "./Limit.ts"
 
 interface Parts {
-  readonly requests: { readonly size: number; readonly bytes: number }
+  readonly requests: {
+    readonly size: number
+    readonly bytes: number
+    readonly held: { readonly count: number; readonly bytes: number }
+  }
   readonly applier: { readonly sessions: () => { readonly active: number } }
   readonly subscriptions: { readonly counts: { readonly open: number } }
   readonly memory: { readonly limit: () => Limit } | undefined
@@ -30,8 +34,8 @@ export const of = (
   limit("log-entries", Log.length(log), settings.logEntriesMax),
   limit("log-bytes", log.bytes, settings.logBytesMax),
   limit("uncommitted-bytes", role._tag === "Leader" ? role.uncommittedBytes : 0, settings.uncommittedBytesMax),
-  limit("waiting-requests", requests.size, options.waitingRequestsMax),
-  limit("waiting-bytes", requests.bytes, options.waitingBytesMax),
+  limit("waiting-requests", requests.size + requests.held.count, options.waitingRequestsMax),
+  limit("waiting-bytes", requests.bytes + requests.held.bytes, options.waitingBytesMax),
   limit("sessions", applier.sessions().active, settings.sessionsMax),
   limit("subscriptions", subscriptions.counts.open, options.subscriptionsMax),
   limit("members", Configuration.members(latest).length, settings.membersMax)

@@ -148,7 +148,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       }
       const finishing = ifUnreadable === undefined ? finish : refusing(ifUnreadable, received)
       const requestId = requests.proposal(nowMs, taken.length, resume, at, release, origin, finishing)
-      traces?.began(requestId, nowMs, span)
+      traces?.began(requestId, nowMs, span, asked.fiber)
       if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
       return { requestId, bytes: ifUnreadable === undefined ? taken : parts.ownEntries.voided(taken), sequenced }
     }

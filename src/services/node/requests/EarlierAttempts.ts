@@ -13,6 +13,7 @@ import type * as Applier from "../apply/Applier.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import type { PacedWrites } from "../Fairness.ts"
 import type * as TurnLoop from "../loops/TurnLoop.ts"
+import type { PendingRequests } from "../waiting/PendingRequests.ts"
 
 /**
  * The most unapplied entries that are searched for an earlier attempt. If the log has more,
@@ -24,16 +25,17 @@ interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
   readonly pacedWrites: PacedWrites
+  readonly requests: Pick<PendingRequests, "held">
 }
 
 /**
  * Returns true if an earlier attempt may have been applied, or may still be applied. A leader that
  * has applied an entry of its own term knows every entry that can be committed.
  */
-const mayExist = ({ applier, turns, pacedWrites }: Parts, sequenced: Sequenced): boolean => {
+const mayExist = ({ applier, pacedWrites, requests, turns }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()
   if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
-  if (pacedWrites.pacing?.holds(sequenced) === true) return true
+  if (requests.held.count > 0 || pacedWrites.pacing?.holds(sequenced) === true) return true
   const from = applier.lastApplied() + 1
   if (state.log.lastIndex - from >= searchedMax) return true
   return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>

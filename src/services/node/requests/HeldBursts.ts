@@ -5,8 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import type { RequestId } from "../../../domain/Event.ts"
 import { isLeader } from "../../../domain/NodeState.ts"
+import { LinkedSet } from "../../../support/LinkedMap.ts"
 import { Overloaded, Stopped } from "../../errors/RaftErrors.ts"
 import * as Reads from "../../options/Reads.ts"
 import type { Origin } from "../Fairness.ts"
@@ -14,7 +16,7 @@ import type { BurstLimit } from "../memory/BurstLimit.ts"
 import type { Caller, Enter } from "./CommandRegistration.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
 
-/** The interval at which held commands notice their deadline, or a new leader. */
+/** The interval at which held commands notice their deadline, a new leader or a switch's end. */
 const checkMs = 100
 
 /** The most commands that are released between two yields. */
@@ -34,9 +36,8 @@ export class HeldBursts {
   readonly #parts: Parts
   readonly #limit: BurstLimit
   readonly #enter: Enter
-  /** Oldest first. */
-  readonly #held = new Set<Held>()
-  #bytes = 0
+  /** The held commands of each origin that has any. The origins take turns. */
+  readonly #queues = new Map<string | undefined, LinkedSet<Held>>()
   #isReleasing = false
 
   constructor(parts: Parts, limit: BurstLimit, enter: Enter) {
@@ -52,7 +53,7 @@ export class HeldBursts {
 
   /** Returns true if the batch must go through `hold`. */
   mustHold(commands: ReadonlyArray<Asked>): boolean {
-    const isFirst = this.#held.size === 0
+    const isFirst = this.#queues.size === 0
     if ((isFirst && this.#limit.fits(commands.length)) || !this.#takesCommands) return false
     const count = commands.filter(({ command }) => this.#limit.covers(command)).length
     return count > 0 && !(isFirst && this.#limit.fits(count))
@@ -60,10 +61,10 @@ export class HeldBursts {
 
   /** Returns a function that ends the wait, for a caller that is interrupted. */
   hold(commands: ReadonlyArray<Asked>, resume: Caller, origin: Origin, head?: Uint8Array): () => void {
-    const { fork, now, options: { waitingBytesMax, waitingRequestsMax }, requests } = this.#parts
+    const { fork, now, requests } = this.#parts
     const deadlineMs = now() + requests.timeoutMs
     const all = commands.map((asked, at): Held => ({
-      asked: { ...asked, command: Reads.copy(asked.command) },
+      asked: { ...asked, command: Reads.copy(asked.command), fiber: Fiber.getCurrent() },
       head,
       origin,
       resume: (answer) => resume(answer, at),
@@ -71,12 +72,8 @@ export class HeldBursts {
       requestId: undefined
     }))
     for (const one of all) {
-      if (requests.size + this.#held.size >= waitingRequestsMax || requests.bytes + this.#bytes >= waitingBytesMax) {
-        this.#refuse(one)
-        continue
-      }
-      this.#held.add(one)
-      this.#bytes += one.asked.command.length
+      if (requests.isFullFor(origin)) this.#refuse(one)
+      else this.#add(one)
     }
     if (this.#isReleasing) this.#limit.changed.openUnsafe()
     else {
@@ -92,10 +89,27 @@ export class HeldBursts {
     resume(Exit.fail(this.#parts.requests.counts.refuse(new Overloaded())))
   }
 
+  #add(one: Held): void {
+    const queue = this.#queues.get(one.origin?.name) ?? new LinkedSet<Held>()
+    this.#queues.set(one.origin?.name, queue)
+    queue.add(one)
+    this.#parts.requests.countHeld(one.origin, one.asked.command.length, 1)
+  }
+
+  /** Also moves the command's origin behind the others. Returns false if it wasn't held. */
   #remove(one: Held): boolean {
-    const wasHeld = this.#held.delete(one)
-    if (wasHeld) this.#bytes -= one.asked.command.length
-    return wasHeld
+    const queue = this.#queues.get(one.origin?.name)
+    if (queue?.delete(one) !== true) return false
+    this.#queues.delete(one.origin?.name)
+    if (queue.size > 0) this.#queues.set(one.origin?.name, queue)
+    this.#parts.requests.countHeld(one.origin, one.asked.command.length, -1)
+    return true
+  }
+
+  /** A switch of versions may have begun after the command has passed the wait of `Upgrades.ts`. */
+  #mustWait({ asked: { command } }: Held): boolean {
+    return this.#takesCommands && this.#limit.covers(command)
+      && (this.#parts.upgrades.holdsCommand(command) || !this.#limit.admits())
   }
 
   #pass(one: Held): void {
@@ -112,10 +126,12 @@ export class HeldBursts {
   #release(): void {
     const nowMs = this.#parts.now()
     let left = releasedMax
-    for (const one of this.#held) {
+    // The loop meets a queue again after `#remove` has moved it to the end.
+    for (const { first: one } of this.#queues.values()) {
+      if (one === undefined) continue
+      const mustWait = this.#mustWait(one)
+      if (mustWait && nowMs < one.deadlineMs) continue
       if (left-- === 0) return void this.#limit.changed.openUnsafe()
-      const mustWait = this.#takesCommands && this.#limit.covers(one.asked.command) && !this.#limit.admits()
-      if (mustWait && nowMs < one.deadlineMs) return
       this.#remove(one)
       if (mustWait) this.#refuse(one)
       else this.#pass(one)
@@ -123,9 +139,8 @@ export class HeldBursts {
   }
 
   #stop(): void {
-    for (const one of this.#held) {
-      this.#remove(one)
-      one.resume(Exit.fail(new Stopped()))
+    for (const one of [...this.#queues.values()].flatMap((queue) => [...queue])) {
+      if (this.#remove(one)) one.resume(Exit.fail(new Stopped()))
     }
   }
 
@@ -135,7 +150,7 @@ export class HeldBursts {
     for (;;) {
       changed.closeUnsafe()
       this.#release()
-      this.#isReleasing = this.#held.size > 0
+      this.#isReleasing = this.#queues.size > 0
       if (!this.#isReleasing) return
       yield* Effect.timeoutOption(changed.await, checkMs)
       // Let the other commands of the applied batch end first.

@@ -1,6 +1,7 @@
 /** The request methods of a node, and what their implementations need. */
 import type * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
 import type * as Tracer from "effect/Tracer"
 import type { Change, Configuration } from "../../../domain/Configuration.ts"
 import type { LogIndex, Sequenced, SessionId } from "../../../domain/Entry.ts"
@@ -42,6 +43,12 @@ export interface Asked {
    * @internal
    */
   readonly span?: Tracer.AnySpan | undefined
+  /**
+   * The fiber that has proposed the command, if another one passes it on.
+   *
+   * @internal
+   */
+  readonly fiber?: Fiber.Fiber<unknown, unknown> | undefined
 }
 
 /**
@@ -207,6 +214,7 @@ export interface Parts extends NodeBase {
   readonly compactor: Pick<Compactor, "failure" | "isLogStuck" | "take">
   readonly memory: MemoryKeeper | undefined
   readonly fork: (effect: Effect.Effect<void>) => unknown
+  readonly upgrades: { holdsCommand(command: Uint8Array): boolean }
   readonly disk: DiskKeeper
   readonly handOvers: HandOvers
   readonly levels: Pick<FeatureLevels, "refusalOf">

@@ -80,6 +80,11 @@ export class Upgrades implements NodePart {
   readonly isFrozen = (entry: Uint8Array): boolean =>
     this.#coordinators.some((one) => one.isFrozen(this.#parts.state()) && one.machine.commandIn(entry) !== undefined)
 
+  /** Returns true if the node would refuse this command now, because its machine is switching. */
+  holdsCommand(command: Uint8Array): boolean {
+    return this.#commandGates.some((gate) => gate.commandIn(command) !== undefined && gate.waiters.isNeeded)
+  }
+
   readonly holdsCopy = (): boolean => this.graceMs(this.#parts.now()) > 0
 
   report(state: NodeState): { readonly machineVersions: ReadonlyArray<VersionStatus> } {

@@ -76,12 +76,17 @@ export class CommandTraces {
   }
 
   /**
-   * Called in the fiber that proposes a command. The parent is the span of the command's request,
-   * or else the span of that fiber.
+   * The parent is the span of the command's request, or else that of the fiber which has proposed
+   * the command. That is `caller`, or else the present fiber.
    */
-  began(requestId: RequestId, nowMs: number, given: Tracer.AnySpan | undefined): void {
+  began(
+    requestId: RequestId,
+    nowMs: number,
+    given: Tracer.AnySpan | undefined,
+    caller?: Fiber.Fiber<unknown, unknown>
+  ): void {
     if ((given === undefined && !this.#tracesAll) || this.#traced.size >= tracedMax) return
-    const fiber = Fiber.getCurrent()
+    const fiber = caller ?? Fiber.getCurrent()
     const parent = given ?? fiber?.cache.span
     const tracer = given === undefined ? fiber?.getRef(Tracer.Tracer) : this.#tracer
     if (tracer === undefined || parent?.sampled === false) return

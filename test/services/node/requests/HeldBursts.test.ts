@@ -4,10 +4,16 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
+import * as Tracer from "effect/Tracer"
 import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
+import { fairness } from "../../../../src/layers/teams/GuardedNode.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
+import { CurrentOrigin } from "../../../../src/services/node/Fairness.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { Tracing } from "../../../../src/services/observation/ServerSpans.ts"
+import type * as RaftNode from "../../../../src/services/RaftNode.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
 import { FakeHeap } from "../memory/fakeHeap.ts"
@@ -155,3 +161,84 @@ it.effect("held commands fail as not applied when the node stops", () =>
     yield* cluster.crash(leader)
     assert.deepStrictEqual(outcomesOf(yield* Fiber.awaitAll(fibers.slice(firstStep))), Arr.replicate("Stopped", 5))
   }))
+
+/** Returns the bytes of the command that `add()` proposes. */
+const commandOf = Effect.fnUntraced(function*(node: RaftNode.Service) {
+  const sent: Array<Uint8Array> = []
+  const propose = (bytes: Uint8Array) => (sent.push(bytes.slice()), node.propose(bytes))
+  yield* whileTimePasses(PlainMachine.on({ ...node, propose }, "orders").propose(0))
+  return sent[0] ?? assert.fail("no command")
+})
+
+it.effect("a batch that exceeds the limit keeps its order and its bytes", () =>
+  Effect.gen(function*() {
+    const { lastIndex, node } = yield* setup()
+    const command = yield* commandOf(node)
+    const before = yield* lastIndex
+    const batch = yield* Effect.forkChild(node.proposeAll(Arr.replicate({ command, sequenced: undefined }, 50)), {
+      startImmediately: true
+    })
+    command.fill(0)
+    yield* TestClock.adjust(0)
+    assert.strictEqual((yield* lastIndex) - before, firstStep)
+    const answers = yield* Effect.all(yield* whileTimePasses(Fiber.join(batch)))
+    const counts = answers.map((answer) => Number(/\d+$/.exec(new TextDecoder().decode(answer))?.[0]))
+    assert.deepStrictEqual(counts, Arr.range(3, 52))
+  }))
+
+it.effect("a refused retry has an unknown outcome while its first attempt is held", () =>
+  Effect.gen(function*() {
+    const { burst, node } = yield* setup({ waitingRequestsMax: 50 })
+    const command = yield* commandOf(node)
+    const sequenced = { session: yield* whileTimePasses(node.openSession), sequence: 1, firstUnanswered: 1 }
+    const attempt = node.proposeInSession(command, sequenced)
+    yield* burst(49)
+    const first = yield* Effect.forkChild(attempt, { startImmediately: true })
+    yield* TestClock.adjust(0)
+    const exits = [yield* Effect.exit(attempt), yield* whileTimePasses(Fiber.await(first))]
+    assert.deepStrictEqual(outcomesOf(exits), ["OutcomeUnknown", "applied"])
+  }))
+
+it.effect("a team's burst takes half of the places, shows in the status, and lets others pass", () =>
+  Effect.gen(function*() {
+    const { add, burst, node } = yield* setup({ waitingRequestsMax: 200 })
+    yield* Effect.provideService(burst(300), CurrentOrigin, { name: "a", fairness })
+    assert.strictEqual((yield* node.status).limits?.find(({ name }) => name === "waiting-requests")?.used, 100)
+    const count = yield* whileTimePasses(Effect.provideService(add(), CurrentOrigin, { name: "b", fairness }))
+    assert.isAtMost(Number(count), 1 + firstStep + 2)
+  }))
+
+it.effect("a held command is traced by its caller's tracer", () =>
+  Effect.gen(function*() {
+    const names: Array<string> = []
+    const tracer = Tracer.make({ span: (options) => (names.push(options.name), new Tracer.NativeSpan(options)) })
+    const { burst } = yield* Effect.provideService(setup(), Tracing, true)
+    yield* whileTimePasses(Fiber.awaitAll(yield* Effect.withTracer(burst(100), tracer)))
+    assert.lengthOf(names.filter((name) => name === "titan.propose"), 100)
+  }))
+
+it.effect("held commands wait for a switch of versions", () => {
+  const heap = new FakeHeap(heapBytes)
+  heap.usedShare = 0
+  // This keeps the limit low, so that commands are held all the time.
+  heap.youngBytes = 100 * MiB
+  const first = { initial: { n: 0 }, apply: (state: { n: number }, amount: number) => state.n += amount }
+  const second = PlainMachine.upgrade(first, { ...first }, { isKnown: () => true, state: (old) => old })
+  const machines = { sum: PlainMachine.make(second) }
+  return Effect.gen(function*() {
+    const network = { delayMsMin: 1, delayMsMax: 20 }
+    const cluster = yield* TestCluster.make({ size: 3, seed: 1, network, machines: { sum: PlainMachine.make(first) } })
+    yield* whileTimePasses(PlainMachine.on(cluster.client, "sum", first).propose(1))
+    for (const id of ["n1", "n2"]) {
+      yield* Effect.andThen(whileTimePasses(cluster.restartWith(id, { machines })), TestClock.adjust("2 seconds"))
+    }
+    yield* Effect.andThen(cluster.crash("n3"), TestClock.adjust("5 seconds"))
+    const node = cluster.node(yield* leaderOf(cluster))
+    const running = Effect.map(node.status, ({ machineVersions }) => machineVersions?.[0]?.running)
+    yield* whileTimePasses(cluster.restartWith("n3", { machines }))
+    assert.strictEqual(yield* running, 1)
+    const writer = Effect.repeat(PlainMachine.on(node, "sum", second).propose(1), { times: 60 })
+    yield* whileTimePasses(Effect.all(Arr.replicate(writer, 60), { concurrency: "unbounded" }))
+    assert.strictEqual(yield* running, 2)
+  }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
+})
