@@ -21,7 +21,8 @@ it.live.each([1, 3])("%i servers survive a burst, and restart", (size) =>
     const cluster = yield* LocalCluster.make({ size, root: yield* temporaryDirectory, nodeOptions, program })
     yield* Effect.gen(function*() {
       const client = halls.on(yield* RaftClient, "halls")
-      for (let i = 0; i < 200; i++) yield* client.propose(0)
+      // A burst that adds nothing must not make the leader trust the next one.
+      yield* Effect.all(Array.from({ length: 3000 }, () => client.propose(0)), { concurrency: "unbounded" })
       const results = yield* Effect.all(
         Array.from({ length: 1000 }, () => Effect.result(client.propose(40_000))),
         { concurrency: "unbounded" }

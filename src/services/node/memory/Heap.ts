@@ -17,8 +17,6 @@ export interface Heap {
   readonly atStart: Usage
   /** Returns the present usage, including garbage. */
   readonly used: () => Usage
-  /** Returns the bytes of the newest objects, which `used` leaves out. Most of them are garbage. */
-  readonly young: () => number
   /** Returns the usage that the latest full garbage collection has left, or `atStart`. */
   readonly collected: () => Usage
   /**
@@ -40,11 +38,9 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   if (v8 === undefined || "bun" in process.versions || "deno" in process.versions) return undefined
   const { constants, PerformanceObserver } = process.getBuiltinModule("node:perf_hooks")
   const restBytes = MemoryLimits.restBytes()
-  const inSpaces = (isNew: boolean): number =>
-    v8.getHeapSpaceStatistics().filter((space) => space.space_name.startsWith("new_") === isNew)
-      .reduce((sum, space) => sum + space.space_used_size, 0)
   const used = (): Usage => {
-    const heap = inSpaces(false)
+    const lasting = v8.getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith("new_"))
+    const heap = lasting.reduce((sum, space) => sum + space.space_used_size, 0)
     return { heap, process: heap + v8.getHeapStatistics().external_memory + restBytes }
   }
   let collected = used()
@@ -62,7 +58,7 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   // make V8 start a full collection.
   const litter = (): void =>
     void (recent = [...recent, Array<number>(1 << 16).fill(0)].slice(-Math.ceil(max.heap / 2 ** 26)))
-  return { max, atStart: collected, used, young: () => inSpaces(true), collected: () => collected, litter }
+  return { max, atStart: collected, used, collected: () => collected, litter }
 })
 
 export const HeapSource: Context.Reference<HeapSource> = Context.Reference<HeapSource>("titan/HeapSource", {

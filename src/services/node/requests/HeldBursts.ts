@@ -1,7 +1,7 @@
 /**
- * Holds back the later commands of a burst, in their order, until the earlier ones have shown what
- * they add to the heap (`BurstLimit.ts`). The node sees a held command only when it is released, as
- * if the network had delayed it. Holding, unlike refusing, needs no retry by the caller.
+ * Holds back the commands that exceed `BurstLimit.ts`, in their order, until earlier ones are
+ * applied. The node sees a held command only when it is released, as if the network had delayed it.
+ * Holding, unlike refusing, needs no retry by the caller.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -109,7 +109,7 @@ export class HeldBursts {
   /** A switch of versions may have begun after the command has passed the wait of `Upgrades.ts`. */
   #mustWait({ asked: { command } }: Held): boolean {
     return this.#takesCommands && this.#limit.covers(command)
-      && (this.#parts.upgrades.holdsCommand(command) || !this.#limit.admits())
+      && (this.#parts.upgrades.holdsCommand(command) || !this.#limit.fits(1))
   }
 
   #pass(one: Held): void {
@@ -139,8 +139,8 @@ export class HeldBursts {
   }
 
   #stop(): void {
-    for (const one of [...this.#queues.values()].flatMap((queue) => [...queue])) {
-      if (this.#remove(one)) one.resume(Exit.fail(new Stopped()))
+    for (const { first: one } of this.#queues.values()) {
+      if (one !== undefined && this.#remove(one)) one.resume(Exit.fail(new Stopped()))
     }
   }
 

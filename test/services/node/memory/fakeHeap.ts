@@ -13,9 +13,6 @@ export class FakeHeap implements Heap {
     return { heap: this.usedShare * this.max.heap, process: this.usedShare * this.max.heap + this.#outside }
   }
 
-  youngBytes = 0
-  readonly young = () => this.youngBytes
-
   littered = 0
   readonly litter = () => void this.littered++
 

@@ -20,9 +20,9 @@ import { FakeHeap } from "../memory/fakeHeap.ts"
 
 const MiB = 1 << 20
 
-/** A quarter of the free memory holds 14 commands of 1 MiB, and one more may always wait. */
+/** 7/8 of this heap count as free, and half of that holds 28 commands of 1 MiB. */
 const heapBytes = 64 * MiB
-const firstStep = 15
+const firstStep = 28
 
 const setup = Effect.fnUntraced(function*(options: object = {}) {
   const heap = new FakeHeap(heapBytes)
@@ -72,38 +72,31 @@ it.effect("a burst enters the log in steps and in its order, and no caller notic
     assert.deepStrictEqual(exits, Arr.range(2, 501).map(Exit.succeed))
   }))
 
-it.effect("a burst that adds little raises the limit, until it is no longer needed", () =>
+it.effect("commands that have added little don't raise the limit", () =>
   Effect.gen(function*() {
     const { firstStepOf } = yield* setup()
     yield* firstStepOf(500)
-    assert.strictEqual((yield* firstStepOf(100)).step, 100)
-    yield* TestClock.adjust("15 seconds")
     assert.strictEqual((yield* firstStepOf(100)).step, firstStep)
   }))
 
-it.effect("a burst that adds much lowers the limit before any collection", () =>
+it.effect("commands that add much lower the limit before the next measurement", () =>
   Effect.gen(function*() {
-    const { firstStepOf } = yield* setup()
-    yield* Effect.andThen(firstStepOf(40, MiB), TestClock.adjust(300))
-    assert.isAtMost((yield* firstStepOf(100)).step, firstStep / 2)
+    const { burst, lastIndex } = yield* setup({ network: { delayMsMin: 0, delayMsMax: 0 }, size: 1 })
+    yield* Fiber.joinAll(yield* burst(40, MiB))
+    const before = yield* lastIndex
+    yield* Effect.andThen(burst(40), Effect.yieldNow)
+    assert.strictEqual((yield* lastIndex) - before, 8)
   }))
 
-it.effect("the newest objects count as growth too", () =>
+it.effect("the limit falls with the free memory, but a full server keeps a few places", () =>
   Effect.gen(function*() {
     const { firstStepOf, heap } = yield* setup()
-    heap.youngBytes = 100 * MiB
-    yield* firstStepOf(100)
-    assert.strictEqual((yield* firstStepOf(100)).step, firstStep)
-  }))
-
-it.effect("a collection that finds much growth lowers a raised limit at once", () =>
-  Effect.gen(function*() {
-    const { firstStepOf, heap } = yield* setup()
-    yield* firstStepOf(100)
-    assert.strictEqual((yield* firstStepOf(40)).step, 40)
-    heap.usedShare = 0.7
-    heap.collect(0.7 * heapBytes)
-    assert.isBelow((yield* firstStepOf(100)).step, 50)
+    const stepAt = Effect.fnUntraced(function*(usedShare: number) {
+      heap.usedShare = usedShare
+      yield* TestClock.adjust("2 seconds")
+      return (yield* firstStepOf(40)).step
+    })
+    assert.deepStrictEqual([yield* stepAt(0.5), yield* stepAt(0.99), yield* stepAt(0)], [12, 2, firstStep])
   }))
 
 it.effect("a burst needs no time to pass", () =>
@@ -142,7 +135,7 @@ it.effect("held commands are not applied if the leader loses its majority", () =
   Effect.gen(function*() {
     const { cluster, firstStepOf, leader } = yield* setup()
     yield* Effect.forEach(others(cluster, leader), (id) => cluster.crash(id))
-    const { exits } = yield* firstStepOf(20)
+    const { exits } = yield* firstStepOf(firstStep + 5)
     assert.deepStrictEqual(outcomesOf(exits).slice(firstStep), Arr.replicate("NotLeader", 5))
   }))
 
@@ -150,14 +143,14 @@ it.effect("held commands are refused if the earlier ones take too long", () =>
   Effect.gen(function*() {
     const { cluster, firstStepOf, leader } = yield* setup({ requestTimeoutMs: 50 })
     yield* Effect.forEach(others(cluster, leader), (id) => cluster.crash(id))
-    const { exits } = yield* firstStepOf(20)
+    const { exits } = yield* firstStepOf(firstStep + 5)
     assert.deepStrictEqual(outcomesOf(exits).slice(firstStep), Arr.replicate("Overloaded", 5))
   }))
 
 it.effect("held commands fail as not applied when the node stops", () =>
   Effect.gen(function*() {
     const { burst, cluster, leader } = yield* setup()
-    const fibers = yield* burst(20)
+    const fibers = yield* burst(firstStep + 5)
     yield* cluster.crash(leader)
     assert.deepStrictEqual(outcomesOf(yield* Fiber.awaitAll(fibers.slice(firstStep))), Arr.replicate("Stopped", 5))
   }))
@@ -220,8 +213,6 @@ it.effect("a held command is traced by its caller's tracer", () =>
 it.effect("held commands wait for a switch of versions", () => {
   const heap = new FakeHeap(heapBytes)
   heap.usedShare = 0
-  // This keeps the limit low, so that commands are held all the time.
-  heap.youngBytes = 100 * MiB
   const first = { initial: { n: 0 }, apply: (state: { n: number }, amount: number) => state.n += amount }
   const second = PlainMachine.upgrade(first, { ...first }, { isKnown: () => true, state: (old) => old })
   const machines = { sum: PlainMachine.make(second) }

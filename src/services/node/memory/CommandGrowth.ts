@@ -1,22 +1,19 @@
-/**
- * Estimates how much heap each of the machines' waiting commands will add: as much as recent ones
- * have added on average.
- */
+/** Measures how much heap the machines' recent commands have added on average. */
+import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 import { bytesPerCommand } from "./HiddenGrowth.ts"
 import type { Gauge } from "./MemoryPlan.ts"
 
-/** Commands that add less count as 0, because the limit on waiting requests bounds them. */
+/** Commands that add less count as 0, because the heap's noise hides so little. */
 const bytesMin = 4096
 
-export class WaitingGrowth {
+export class CommandGrowth {
   each = 0
-  readonly #applied: () => number
+  readonly #users: ReadonlyArray<MemoryUser>
   /** The live heap and the number of applied commands when the heap last grew by 1/16. */
   #mark: { readonly live: number; readonly commands: number } | undefined
 
-  /** `applied` returns the number of commands that the machines have applied. */
-  constructor(applied: () => number) {
-    this.#applied = applied
+  constructor(users: ReadonlyArray<MemoryUser>) {
+    this.#users = users
   }
 
   /**
@@ -24,7 +21,7 @@ export class WaitingGrowth {
    * that were applied after the latest collection.
    */
   measure({ live, max }: Gauge, used: number): void {
-    const commands = this.#applied()
+    const commands = this.#users.reduce((sum, { applied }) => sum + (applied?.().commands ?? 0), 0)
     const mark = this.#mark ?? { live, commands }
     // A switch of versions begins a new count of commands.
     const count = commands - mark.commands
