@@ -22,12 +22,17 @@ const checkMs = 100
 /** The most commands that are released between two yields. */
 const releasedMax = 1000
 
+/** The queue of the commands whose machine is switching versions, so that they block no others. */
+const switching = Symbol()
+
 interface Held {
   readonly asked: Asked
   readonly head: Uint8Array | undefined
   readonly origin: Origin
   readonly resume: (answer: Parameters<Caller>[0]) => void
   readonly deadlineMs: number
+  /** The name of its origin, or `switching`. */
+  queue: string | undefined | typeof switching
   /** Set once the command is released, and waits for the log. */
   requestId: RequestId | undefined
 }
@@ -37,7 +42,7 @@ export class HeldBursts {
   readonly #limit: BurstLimit
   readonly #enter: Enter
   /** The held commands of each origin that has any. The origins take turns. */
-  readonly #queues = new Map<string | undefined, LinkedSet<Held>>()
+  readonly #queues = new Map<Held["queue"], LinkedSet<Held>>()
   #isReleasing = false
 
   constructor(parts: Parts, limit: BurstLimit, enter: Enter) {
@@ -69,6 +74,7 @@ export class HeldBursts {
       origin,
       resume: (answer) => resume(answer, at),
       deadlineMs,
+      queue: origin?.name,
       requestId: undefined
     }))
     for (const one of all) {
@@ -90,26 +96,20 @@ export class HeldBursts {
   }
 
   #add(one: Held): void {
-    const queue = this.#queues.get(one.origin?.name) ?? new LinkedSet<Held>()
-    this.#queues.set(one.origin?.name, queue)
+    const queue = this.#queues.get(one.queue) ?? new LinkedSet<Held>()
+    this.#queues.set(one.queue, queue)
     queue.add(one)
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, 1)
   }
 
-  /** Also moves the command's origin behind the others. Returns false if it wasn't held. */
+  /** Also moves the command's queue behind the others. Returns false if it wasn't held. */
   #remove(one: Held): boolean {
-    const queue = this.#queues.get(one.origin?.name)
+    const queue = this.#queues.get(one.queue)
     if (queue?.delete(one) !== true) return false
-    this.#queues.delete(one.origin?.name)
-    if (queue.size > 0) this.#queues.set(one.origin?.name, queue)
+    this.#queues.delete(one.queue)
+    if (queue.size > 0) this.#queues.set(one.queue, queue)
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, -1)
     return true
-  }
-
-  /** A switch of versions may have begun after the command has passed the wait of `Upgrades.ts`. */
-  #mustWait({ asked: { command } }: Held): boolean {
-    return this.#takesCommands && this.#limit.covers(command)
-      && (this.#parts.upgrades.holdsCommand(command) || !this.#limit.fits(1))
   }
 
   #pass(one: Held): void {
@@ -129,7 +129,16 @@ export class HeldBursts {
     // The loop meets a queue again after `#remove` has moved it to the end.
     for (const { first: one } of this.#queues.values()) {
       if (one === undefined) continue
-      const mustWait = this.#mustWait(one)
+      const isLimited = this.#takesCommands && this.#limit.covers(one.asked.command)
+      // A switch may have begun after the command has passed the wait of `Upgrades.ts`.
+      const isSwitching = isLimited && this.#parts.upgrades.holdsCommand(one.asked.command)
+      if (isSwitching && one.queue !== switching) {
+        this.#remove(one)
+        one.queue = switching
+        this.#add(one)
+        continue
+      }
+      const mustWait = isSwitching || (isLimited && !this.#limit.fits(1))
       if (mustWait && nowMs < one.deadlineMs) continue
       if (left-- === 0) return void this.#limit.changed.openUnsafe()
       this.#remove(one)

@@ -3,6 +3,8 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as FiberSet from "effect/FiberSet"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
@@ -11,6 +13,8 @@ import { fairness } from "../../../../src/layers/teams/GuardedNode.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import { CurrentOrigin } from "../../../../src/services/node/Fairness.ts"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
+import { HeldBursts } from "../../../../src/services/node/requests/HeldBursts.ts"
+import { PendingRequests } from "../../../../src/services/node/waiting/PendingRequests.ts"
 import { Tracing } from "../../../../src/services/observation/ServerSpans.ts"
 import type * as RaftNode from "../../../../src/services/RaftNode.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
@@ -158,7 +162,10 @@ it.effect("held commands fail as not applied when the node stops", () =>
 /** Returns the bytes of the command that `add()` proposes. */
 const commandOf = Effect.fnUntraced(function*(node: RaftNode.Service) {
   const sent: Array<Uint8Array> = []
-  const propose = (bytes: Uint8Array) => (sent.push(bytes.slice()), node.propose(bytes))
+  const propose = (bytes: Uint8Array) => {
+    sent.push(bytes.slice())
+    return node.propose(bytes)
+  }
   yield* whileTimePasses(PlainMachine.on({ ...node, propose }, "orders").propose(0))
   return sent[0] ?? assert.fail("no command")
 })
@@ -204,7 +211,12 @@ it.effect("a team's burst takes half of the places, shows in the status, and let
 it.effect("a held command is traced by its caller's tracer", () =>
   Effect.gen(function*() {
     const names: Array<string> = []
-    const tracer = Tracer.make({ span: (options) => (names.push(options.name), new Tracer.NativeSpan(options)) })
+    const tracer = Tracer.make({
+      span(options) {
+        names.push(options.name)
+        return new Tracer.NativeSpan(options)
+      }
+    })
     const { burst } = yield* Effect.provideService(setup(), Tracing, true)
     yield* whileTimePasses(Fiber.awaitAll(yield* Effect.withTracer(burst(100), tracer)))
     assert.lengthOf(names.filter((name) => name === "titan.propose"), 100)
@@ -233,3 +245,30 @@ it.effect("held commands wait for a switch of versions", () => {
     assert.strictEqual(yield* running, 2)
   }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
 })
+
+it.effect("a machine that is switching versions holds up no other machine", () =>
+  Effect.gen(function*() {
+    const [ofSwitching, ofOther] = [1, 2]
+    const parts = {
+      fork: yield* FiberSet.makeRuntime(),
+      now: () => 0,
+      isStopped: () => false,
+      state: () => ({ role: { _tag: "Leader" } }),
+      requests: new PendingRequests({ timeoutMs: 5000, waitingMax: 10, waitingBytesMax: 10 }),
+      upgrades: { holdsCommand: ([machine]: Uint8Array) => machine === ofSwitching }
+    }
+    const limit = { changed: Latch.makeUnsafe(), covers: () => true, fits: () => true }
+    const entered: Array<unknown> = []
+    const bursts = new HeldBursts(parts as never, limit as never, (commands) => {
+      entered.push(...commands.map(({ command }) => command[0]))
+      return []
+    })
+    for (const machine of [ofSwitching, ofOther]) {
+      bursts.hold([{ command: Uint8Array.of(machine), sequenced: undefined }], () => assert.fail("answered"), undefined)
+    }
+    yield* TestClock.adjust(0)
+    assert.deepStrictEqual(entered, [ofOther])
+    parts.upgrades.holdsCommand = () => false
+    yield* TestClock.adjust(100)
+    assert.deepStrictEqual(entered, [ofOther, ofSwitching])
+  }))
