@@ -3,8 +3,8 @@
  * its last restore or recovery. An *envelope* is a header that names the client's schemas. Commands
  * pass these stages as a batch, and a single command is a batch of one:
  *
- * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), then until any
- *    switch of versions has ended, and then while a burst might exhaust the heap (`HeldBursts.ts`).
+ * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), then until any switch of
+ *    versions has ended, and then while a burst might exhaust the heap (`HeldBursts.ts`).
  * 2. **Translate**: check the envelope, and convert the command of an older client.
  * 3. **Admit** or refuse each command.
  * 4. **Register** it as waiting, or give it to a machine that runs it before it is appended.

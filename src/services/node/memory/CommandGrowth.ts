@@ -3,10 +3,11 @@ import type { MemoryUser } from "../../machine/interface/MemoryUse.ts"
 import { bytesPerCommand } from "./HiddenGrowth.ts"
 import type { Gauge } from "./MemoryPlan.ts"
 
-/** Commands that add less count as 0, because the heap's noise hides so little. */
+/** A smaller average counts as 0, because the program's own objects may explain it. */
 const bytesMin = 4096
 
 export class CommandGrowth {
+  /** The bytes that one command has added. */
   each = 0
   readonly #users: ReadonlyArray<MemoryUser>
   /** The live heap and the number of applied commands when the heap last grew by 1/16. */

@@ -25,14 +25,16 @@ const releasedMax = 1000
 /** The queue of the commands whose machine is switching versions, so that they block no others. */
 const switching = Symbol()
 
+/** The name of an origin, or `switching`. */
+type QueueName = string | undefined | typeof switching
+
 interface Held {
   readonly asked: Asked
   readonly head: Uint8Array | undefined
   readonly origin: Origin
   readonly resume: (answer: Parameters<Caller>[0]) => void
   readonly deadlineMs: number
-  /** The name of its origin, or `switching`. */
-  queue: string | undefined | typeof switching
+  queue: QueueName
   /** Set once the command is released, and waits for the log. */
   requestId: RequestId | undefined
 }
@@ -42,7 +44,7 @@ export class HeldBursts {
   readonly #limit: BurstLimit
   readonly #enter: Enter
   /** The held commands of each origin that has any. The origins take turns. */
-  readonly #queues = new Map<Held["queue"], LinkedSet<Held>>()
+  readonly #queues = new Map<QueueName, LinkedSet<Held>>()
   #isReleasing = false
 
   constructor(parts: Parts, limit: BurstLimit, enter: Enter) {

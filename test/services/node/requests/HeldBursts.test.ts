@@ -248,7 +248,8 @@ it.effect("held commands wait for a switch of versions", () => {
 
 it.effect("a machine that is switching versions holds up no other machine", () =>
   Effect.gen(function*() {
-    const [ofSwitching, ofOther] = [1, 2]
+    const ofSwitching = 1
+    const ofOther = 2
     const parts = {
       fork: yield* FiberSet.makeRuntime(),
       now: () => 0,
