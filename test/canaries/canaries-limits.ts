@@ -87,7 +87,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "limits",
     bug: "waiting requests are limited by number but not by size",
     file: "src/services/node/waiting/PendingRequests.ts",
-    find: " || this.#bytes >= this.#limits.waitingBytesMax",
+    find: " || this.#freeBytes <= 0",
     replace: "",
     caughtBy: "tests",
     tests: ["test/services/node/waiting/PendingRequests.test.ts"],
