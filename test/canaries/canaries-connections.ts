@@ -68,8 +68,8 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "state.isNew() ? Effect.asVoid(open(peer)) : undefined",
     replace: "undefined",
     caughtBy: "tests",
-    tests: ["test/layers/peer/membership/ClusterDiscovery.test.ts"],
-    property: /joins although no other server of its list answers/
+    tests: ["test/layers/peer/membership/Addresses.test.ts"],
+    property: /only a new server calls back/
   },
   {
     id: "W3a",

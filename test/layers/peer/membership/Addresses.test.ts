@@ -12,6 +12,7 @@ import { make, ofVoters } from "../../../../src/domain/Configuration.ts"
 import type { NodeId } from "../../../../src/domain/NodeId.ts"
 import * as PeerRpc from "../../../../src/layers/peer/connections/PeerRpc.ts"
 import { Addresses } from "../../../../src/layers/peer/membership/Addresses.ts"
+import * as Outboxes from "../../../../src/layers/peer/outbound/Outboxes.ts"
 import { strangersMax } from "../../../../src/layers/peer/PeerLimits.ts"
 import * as MessageCodec from "../../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../../src/layers/wire/MessageFrame.ts"
@@ -43,6 +44,13 @@ const dead = Effect.acquireRelease(
   ),
   ({ close }) => Effect.sync(close)
 )
+
+it.each([true, false])("a message restores its sender's address, and only a new server calls back (%s)", (isNew) => {
+  const addresses = new Addresses("n2", new Map())
+  const { onMessage } = Outboxes.make({ id: "n2", addresses, isNew: () => isNew } as never, Scope.makeUnsafe())
+  assert.strictEqual(Effect.isEffect(onMessage("leader", place(1))), isNew)
+  assert.strictEqual(addresses.of("leader"), place(1))
+})
 
 for (const [kind, layer] of layers) {
   const { cluster, startNode, strangers } = over(layer)
