@@ -147,7 +147,7 @@ const formats = [RpcSerialization.layerJson, RpcSerialization.layerSchemaBinary(
 const tripOf = (codec: AnySchema, value: unknown) =>
   Result.getOrUndefined(Result.try(() => {
     const encoded = Schema.encodeSync(codec)(value)
-    // Bytes are a view of a shared buffer, all of which `structuredClone` would copy.
+    // The bytes lie in a large shared buffer, and `structuredClone` would copy that whole buffer.
     const sent = encoded instanceof Uint8Array ? new Uint8Array(encoded) : structuredClone(encoded)
     return { sent, arrived: Schema.encodeSync(codec)(Schema.decodeSync(codec)(sent)) }
   }))

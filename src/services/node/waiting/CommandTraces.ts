@@ -76,8 +76,8 @@ export class CommandTraces {
   }
 
   /**
-   * The parent is the span of the command's request, or else that of the fiber which has proposed
-   * the command. That is `caller`, or else the present fiber.
+   * Starts the span of a command. Its parent is `given`, the span of the request. Without one, it
+   * uses the span of the proposing fiber. Pass that fiber as `caller` if it isn't the current one.
    */
   began(
     requestId: RequestId,
