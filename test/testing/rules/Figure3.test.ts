@@ -264,6 +264,14 @@ describe("Durability", () => {
     assert.strictEqual(found({ n1: short, n2: full, n3: full }), "nothing")
   })
 
+  it("is not broken by a former leader that commits again, after a disk was replaced", () => {
+    const disks = { n1: durable([1, 1]), n2: durable([1, 1, 2]), n3: durable([1, 1, 2]) }
+    const figure3 = onDisks(disks)
+    commit(figure3, { id: "n2", term: 2, terms: [1, 1, 2] }, 3)
+    Object.assign(disks, { n2: durable([]), n3: durable([]) })
+    assert.strictEqual(propertyOf(() => commit(figure3, committed, 2)), "nothing")
+  })
+
   it("is broken by a server that starts with a term, vote or log that differs from its disk", () => {
     const start = (given: GivenNode) => propertyOf(() => onDisks({ n1: disk }).sawStart(node({ id: "n1", ...given })))
     const disk = durable([1, 1], { term: 3, votedFor: "n2" })
