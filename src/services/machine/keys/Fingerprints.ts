@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
 import * as Formatter from "effect/Formatter"
+import * as Iterable from "effect/Iterable"
 import * as Order from "effect/Order"
 import * as Predicate from "effect/Predicate"
 import * as Schema from "effect/Schema"
@@ -19,7 +20,7 @@ import type * as Crypto from "node:crypto"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
-import { defaultOf, type Field, fieldsOf, filledIn } from "./FilledFields.ts"
+import { defaultOf, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
@@ -27,11 +28,11 @@ let hashing: Pick<typeof Crypto, "hash"> | undefined
 export const hashOf = (data: string | Uint8Array): string =>
   (hashing ??= process.getBuiltinModule("node:crypto")).hash("sha256", data, "binary")
 
-/**
- * The most fields with a default that `Fingerprints.possible` combines. It computes a fingerprint
- * without each subset of them, so each further field would double its work.
- */
-const namesMax = 4
+/** The most names of which `omissionsOf` tries each subset. Each one doubles the leader's work. */
+const combinedMax = 4
+
+/** The most names that `omissionsOf` tries alone, and with all later ones. */
+const namesMax = 16
 
 type Fields = Readonly<Record<PropertyKey, unknown>>
 
@@ -86,6 +87,9 @@ const hasItsDefault = ({ byDefault, value }: Field): boolean => {
   return Exit.isSuccess(exit) && Equal.equals(exit.value, value)
 }
 
+/** True if the default isn't a constant, and now gives another value than the field has. */
+const varies = (field: Field): boolean => !Exit.isExit(field.byDefault) && !hasItsDefault(field)
+
 /**
  * Makes the fields with a default optional, so that a command can be encoded without them. The
  * other fields keep their bytes. It leaves transformations alone, since they need the whole value.
@@ -118,6 +122,17 @@ const loosened = (ast: SchemaAST.AST): SchemaAST.AST => {
 
 const subsetsOf = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> =>
   items.reduce<ReadonlyArray<ReadonlyArray<A>>>((all, item) => all.flatMap((one) => [one, [...one, item]]), [[]])
+
+/**
+ * Returns the sets of paths that an earlier call may have left out. Among many fields, it tries
+ * only what a release typically adds: one field anywhere, or several at the end.
+ */
+const omissionsOf = (fields: ReadonlyArray<Field>): ReadonlyArray<Filled> => {
+  const names = [...new Set(fields.map(({ name }) => name))]
+  const added = names.slice(0, namesMax).flatMap((name, i) => [names.slice(i), [name]])
+  const sets = [...added, ...subsetsOf(names.slice(0, combinedMax))].map((some) => new Set(some))
+  return Arr.dedupe(sets).map((some) => fields.filter(({ name }) => some.has(name)).map(({ path }) => path))
+}
 
 export class Fingerprints<C> {
   readonly #schema: Schema.Codec<C, unknown>
@@ -159,19 +174,28 @@ export class Fingerprints<C> {
       : this.#without(command, bytes, filledIn(command))
   }
 
+  #omitting(command: C, bytes: Uint8Array, filled: Filled): Iterable<string> {
+    const usual = fieldsOf(this.#schema.ast, command).filter(hasItsDefault)
+    return Iterable.map(omissionsOf(usual), (paths) => this.#without(command, bytes, [...filled, ...paths]))
+  }
+
+  /**
+   * Returns the paths of the generated fields if the caller has supplied none of them. The proof is
+   * that the client's fingerprint, which `isOwn` recognizes, leaves them out.
+   */
+  generated(command: C, bytes: Uint8Array, isOwn: (hash: string) => boolean): Filled {
+    const paths = fieldsOf(this.#schema.ast, command).filter(varies).map(({ path }) => path)
+    return paths.length > 0 && Iterable.some(this.#omitting(command, bytes, paths), isOwn) ? paths : []
+  }
+
   /**
    * Yields the fingerprints that an earlier call may have stored for the same command. There are
    * several, because that call may have left out a field that now has its default value, or its
-   * schema may not have had the field yet.
+   * schema may not have had the field yet. `generated` is the result of the method of that name.
    */
-  *possible(command: C, bytes: Uint8Array): Generator<string> {
+  *possible(command: C, bytes: Uint8Array, generated: Filled): Generator<string> {
     yield this.whole(command, bytes)
-    const usual = fieldsOf(this.#schema.ast, command).filter(hasItsDefault)
-    const without = (fields: ReadonlyArray<Field>): string =>
-      this.#without(command, bytes, fields.map(({ path }) => path))
-    yield without(usual)
-    for (const names of subsetsOf([...new Set(usual.map(({ name }) => name))].slice(0, namesMax))) {
-      yield without(usual.filter(({ name }) => names.includes(name)))
-    }
+    yield* this.#omitting(command, bytes, [])
+    if (generated.length > 0) yield* this.#omitting(command, bytes, generated)
   }
 }

@@ -126,8 +126,10 @@ export class KeyMatching {
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
     const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
     const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? []).filter(fits)]
+    const isOwn = (hash: string): boolean => KeyEntries.hasFingerprint(command, hash)
+    const generated = this.#fingerprintsOf(running.contract).generated(running.value, running.bytes, isOwn)
     for (const { bytes, contract, value } of forms) {
-      for (const hash of this.#fingerprintsOf(contract).possible(value, bytes)) {
+      for (const hash of this.#fingerprintsOf(contract).possible(value, bytes, generated)) {
         if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
       }
     }

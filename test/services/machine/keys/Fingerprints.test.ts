@@ -106,6 +106,43 @@ describe("a repetition", () => {
       assert.strictEqual(yield* clickAt(dollar), 100)
     }).pipe(running(euro, 1)) as Effect.Effect<void>)
 
+  const optional = (byDefault: Effect.Effect<string>) =>
+    Schema.optionalKey(Schema.String).pipe(Schema.withConstructorDefault(byDefault))
+  const constants = (names: string) =>
+    Object.fromEntries(names.split("").map((name) => [name, optional(Effect.succeed(name))]))
+  const id = optional(Effect.sync(() => `${made++}`))
+
+  it.effect.each(
+    [
+      ["a generated default", constants("a"), { ...constants("a"), id }],
+      ["both kinds of default", constants("a"), { id, ...constants("ab") }],
+      ["a sixth default between others", constants("abcdf"), constants("abcdef")],
+      ["several defaults", constants("abc"), constants("abcdefg")]
+    ] as const
+  )("may come from a page after a release has added %s", ([, before, after]) => {
+    const first = tillWith(before)
+    const second = tillWith(after)
+    const click = ({ definition: { layerClient, layerRpc, protocol } }: Release, more = {}) =>
+      Effect.flatMap(RpcTest.makeClient(protocol), (page) => outcomeOf(Reflect.get(page, "Pay")({ ...a, ...more })))
+        .pipe(Effect.provide(Layer.provide(layerRpc, layerClient())))
+    return Effect.gen(function*() {
+      yield* click(first)
+      yield* deploy(second)
+      assert.deepStrictEqual([yield* click(second), yield* pay(second)], [100, 100])
+      for (const name of Object.keys(after)) assert.strictEqual(yield* click(second, { [name]: "other" }), "KeyReused")
+    }).pipe(running(first, 1)) as Effect.Effect<void>
+  })
+
+  const withBoth = tillWith({ id: generated, currency: fixed("EUR") })
+
+  it.effect("may state or leave out a constant default beside a generated one", () =>
+    Effect.gen(function*() {
+      yield* pay(withBoth, { currency: "EUR" })
+      assert.deepStrictEqual([yield* pay(withBoth), yield* pay(withBoth, { id: -1 })], [100, "KeyReused"])
+      yield* pay(withBoth, { order: "b" })
+      assert.strictEqual(yield* pay(withBoth, { order: "b", currency: "EUR" }), 200)
+    }).pipe(running(withBoth, 1)))
+
   const cents = (usual: number) => ({ cents: Schema.Int.pipe(Schema.withConstructorDefault(Effect.succeed(usual))) })
   const withTips = release({ commands: [keyed("Pay", cents(100)), keyed("Tip", cents(5))] })
 
