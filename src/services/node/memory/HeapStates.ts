@@ -20,8 +20,8 @@ export interface Claim {
 export interface HeapStates {
   readonly all: ReadonlyArray<HeapState>
   readonly claimOf: (bytes: Uint8Array) => Claim | undefined
-  /** Returns true if the command is for a machine that counts its applied commands. */
-  readonly isCounted: (bytes: Uint8Array) => boolean
+  /** Returns true if the command is for a state other than the key-value store. */
+  readonly isForMachine: (bytes: Uint8Array) => boolean
 }
 
 export const heapStatesOf = (machine: Service, state: () => NodeState): HeapStates => {
@@ -34,7 +34,10 @@ export const heapStatesOf = (machine: Service, state: () => NodeState): HeapStat
   }
   return {
     all: [...states.values()],
-    isCounted: (bytes) => states.get(find(bytes))?.applied !== undefined,
+    isForMachine: (bytes) => {
+      const user = states.get(find(bytes))
+      return user !== undefined && user.parts === undefined
+    },
     claimOf: (bytes) => {
       const to = find(bytes)
       const user = states.get(to)

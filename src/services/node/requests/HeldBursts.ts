@@ -16,7 +16,7 @@ import type { BurstLimit } from "../memory/BurstLimit.ts"
 import type { Caller, Enter } from "./CommandRegistration.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
 
-/** The interval at which held commands notice their deadline, a new leader or a switch's end. */
+/** The interval at which held commands check their deadline, and whether they must still wait. */
 const checkMs = 100
 
 /** The most commands that are released between two yields. */
@@ -124,6 +124,14 @@ export class HeldBursts {
     }
   }
 
+  /**
+   * True if the limit is reached, or if the node would refuse the command until it has measured its
+   * memory. A refused command takes no place, so all held ones would be refused at once.
+   */
+  #lacksRoom({ asked }: Held): boolean {
+    return !this.#limit.fits(1) || this.#parts.memory?.admit(asked.command) === "Later"
+  }
+
   /** Releases as many commands as the limit allows, and refuses those that have waited too long. */
   #release(): void {
     const nowMs = this.#parts.now()
@@ -140,7 +148,7 @@ export class HeldBursts {
         this.#add(one)
         continue
       }
-      const mustWait = isSwitching || (isLimited && !this.#limit.fits(1))
+      const mustWait = isSwitching || (isLimited && this.#lacksRoom(one))
       if (mustWait && nowMs < one.deadlineMs) continue
       if (left-- === 0) return void this.#limit.changed.openUnsafe()
       this.#remove(one)

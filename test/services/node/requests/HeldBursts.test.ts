@@ -5,6 +5,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
+import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import * as KeyValueProtocol from "../../../../src/features/KeyValueProtocol.ts"
@@ -17,6 +19,7 @@ import { HeldBursts } from "../../../../src/services/node/requests/HeldBursts.ts
 import { PendingRequests } from "../../../../src/services/node/waiting/PendingRequests.ts"
 import { Tracing } from "../../../../src/services/observation/ServerSpans.ts"
 import type * as RaftNode from "../../../../src/services/RaftNode.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others, settled } from "../../cluster.ts"
@@ -101,6 +104,26 @@ it.effect("the limit falls with the free memory, but a full server keeps a few p
       return (yield* firstStepOf(40)).step
     })
     assert.deepStrictEqual([yield* stepAt(0.5), yield* stepAt(0.99), yield* stepAt(0)], [12, 2, firstStep])
+  }))
+
+it.effect("a hand-written machine takes a burst in steps too", () =>
+  Effect.gen(function*() {
+    const heap = new FakeHeap(heapBytes)
+    heap.usedShare = 0
+    const stateMachine = Layer.succeed(StateMachine.StateMachine, {
+      apply: (commands) => Effect.succeed(commands.map(() => new Uint8Array())),
+      query: Effect.succeed,
+      snapshot: Effect.succeed(Stream.empty),
+      restore: Stream.runDrain
+    })
+    const cluster = yield* Effect.provideService(settled({ stateMachine }), HeapSource, () => Effect.succeed(heap))
+    const node = cluster.node(yield* leaderOf(cluster))
+    const before = (yield* node.status).lastLogIndex
+    const writes = Effect.forEach(Arr.range(1, 50), () => node.propose(Uint8Array.of(1)), { concurrency: "unbounded" })
+    const fiber = yield* Effect.forkChild(writes, { startImmediately: true })
+    yield* TestClock.adjust(0)
+    assert.strictEqual((yield* node.status).lastLogIndex - before, firstStep)
+    assert.lengthOf(yield* whileTimePasses(Fiber.join(fiber)), 50)
   }))
 
 it.effect("a burst needs no time to pass", () =>
@@ -246,30 +269,46 @@ it.effect("held commands wait for a switch of versions", () => {
   }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
 })
 
+/** Holds one command for each of the machines 1 and 2, and records those that enter the log. */
+const holding = Effect.fnUntraced(function*(more: object) {
+  const parts = {
+    fork: yield* FiberSet.makeRuntime(),
+    now: () => 0,
+    isStopped: () => false,
+    state: () => ({ role: { _tag: "Leader" } }),
+    requests: new PendingRequests({ timeoutMs: 5000, waitingMax: 10, waitingBytesMax: 10 }),
+    upgrades: { holdsCommand: () => false },
+    ...more
+  }
+  const limit = { changed: Latch.makeUnsafe(), covers: () => true, fits: () => true }
+  const entered: Array<unknown> = []
+  const bursts = new HeldBursts(parts as never, limit as never, (commands) => {
+    entered.push(...commands.map(({ command }) => command[0]))
+    return []
+  })
+  for (const machine of [1, 2]) {
+    bursts.hold([{ command: Uint8Array.of(machine), sequenced: undefined }], () => assert.fail("answered"), undefined)
+  }
+  yield* TestClock.adjust(0)
+  return entered
+})
+
 it.effect("a machine that is switching versions holds up no other machine", () =>
   Effect.gen(function*() {
-    const ofSwitching = 1
-    const ofOther = 2
-    const parts = {
-      fork: yield* FiberSet.makeRuntime(),
-      now: () => 0,
-      isStopped: () => false,
-      state: () => ({ role: { _tag: "Leader" } }),
-      requests: new PendingRequests({ timeoutMs: 5000, waitingMax: 10, waitingBytesMax: 10 }),
-      upgrades: { holdsCommand: ([machine]: Uint8Array) => machine === ofSwitching }
-    }
-    const limit = { changed: Latch.makeUnsafe(), covers: () => true, fits: () => true }
-    const entered: Array<unknown> = []
-    const bursts = new HeldBursts(parts as never, limit as never, (commands) => {
-      entered.push(...commands.map(({ command }) => command[0]))
-      return []
-    })
-    for (const machine of [ofSwitching, ofOther]) {
-      bursts.hold([{ command: Uint8Array.of(machine), sequenced: undefined }], () => assert.fail("answered"), undefined)
-    }
-    yield* TestClock.adjust(0)
-    assert.deepStrictEqual(entered, [ofOther])
-    parts.upgrades.holdsCommand = () => false
+    const upgrades = { holdsCommand: ([machine]: Uint8Array): boolean => machine === 1 }
+    const entered = yield* holding({ upgrades })
+    assert.deepStrictEqual(entered, [2])
+    upgrades.holdsCommand = () => false
     yield* TestClock.adjust(100)
-    assert.deepStrictEqual(entered, [ofOther, ofSwitching])
+    assert.deepStrictEqual(entered, [2, 1])
+  }))
+
+it.effect("held commands wait while the leader measures its memory", () =>
+  Effect.gen(function*() {
+    const memory = { admit: () => "Later" }
+    const entered = yield* holding({ memory })
+    assert.deepStrictEqual(entered, [])
+    memory.admit = () => "Fits"
+    yield* TestClock.adjust(100)
+    assert.deepStrictEqual(entered, [1, 2])
   }))
