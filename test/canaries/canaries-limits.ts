@@ -125,5 +125,16 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/layers/http/DefectReporter.test.ts"],
     property: /over a WebSocket fails its call alone/
+  },
+  {
+    id: "W6a",
+    rule: "limits",
+    bug: "a burst of commands enters the log at once, whatever the free memory",
+    file: "src/services/node/memory/BurstLimit.ts",
+    find: "return this.#waiting + count <= this.#max",
+    replace: "return count > 0",
+    caughtBy: "tests",
+    tests: ["test/services/node/requests/HeldBursts.test.ts"],
+    property: /a burst enters the log in steps/
   }
 ]
