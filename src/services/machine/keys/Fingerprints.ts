@@ -31,8 +31,8 @@ export const hashOf = (data: string | Uint8Array): string =>
 /** The most names of which `omissionsOf` tries each subset. Each one doubles the leader's work. */
 const combinedMax = 4
 
-/** The most names that `omissionsOf` tries alone, and with all later ones. */
-const namesMax = 16
+/** Limits the omissions by the command's size, because the leader encodes it once for each. */
+const encodedBytesMax = 256 << 10
 
 type Fields = Readonly<Record<PropertyKey, unknown>>
 
@@ -87,9 +87,6 @@ const hasItsDefault = ({ byDefault, value }: Field): boolean => {
   return Exit.isSuccess(exit) && Equal.equals(exit.value, value)
 }
 
-/** True if the default isn't a constant, and now gives another value than the field has. */
-const varies = (field: Field): boolean => !Exit.isExit(field.byDefault) && !hasItsDefault(field)
-
 /**
  * Makes the fields with a default optional, so that a command can be encoded without them. The
  * other fields keep their bytes. It leaves transformations alone, since they need the whole value.
@@ -123,15 +120,32 @@ const loosened = (ast: SchemaAST.AST): SchemaAST.AST => {
 const subsetsOf = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> =>
   items.reduce<ReadonlyArray<ReadonlyArray<A>>>((all, item) => all.flatMap((one) => [one, [...one, item]]), [[]])
 
+const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) => path)
+
 /**
- * Returns the sets of paths that an earlier call may have left out. Among many fields, it tries
- * only what a release typically adds: one field anywhere, or several at the end.
+ * Yields the sets of paths that an earlier call may have left out, the likeliest first. Among many
+ * fields, it yields only what a release typically adds: one field anywhere, or several at the end.
  */
-const omissionsOf = (fields: ReadonlyArray<Field>): ReadonlyArray<Filled> => {
+function* omissionsOf(fields: ReadonlyArray<Field>): Generator<Filled> {
   const names = [...new Set(fields.map(({ name }) => name))]
-  const added = names.slice(0, namesMax).flatMap((name, i) => [names.slice(i), [name]])
-  const sets = [...added, ...subsetsOf(names.slice(0, combinedMax))].map((some) => new Set(some))
-  return Arr.dedupe(sets).map((some) => fields.filter(({ name }) => some.has(name)).map(({ path }) => path))
+  const added = Iterable.flatMap(names, (name, i) => [names.slice(i), [name]])
+  const seen = new Set<string>()
+  for (const some of Iterable.flatten([[names, []], added, subsetsOf(names.slice(0, combinedMax))])) {
+    const id = JSON.stringify(some)
+    if (seen.has(id)) continue
+    seen.add(id)
+    const omitted = new Set(some)
+    yield pathsOf(fields.filter(({ name }) => omitted.has(name)))
+  }
+}
+
+export interface Candidates {
+  /** The fields whose default isn't a constant, and now gives another value. */
+  readonly generated: Filled
+  /** The fingerprint of a client of 0.6.0. */
+  readonly whole: string
+  /** Returns a fingerprint for each omission. Each of them also leaves out `filled`. */
+  readonly without: (filled: Filled) => Iterable<string>
 }
 
 export class Fingerprints<C> {
@@ -174,28 +188,20 @@ export class Fingerprints<C> {
       : this.#without(command, bytes, filledIn(command))
   }
 
-  #omitting(command: C, bytes: Uint8Array, filled: Filled): Iterable<string> {
-    const usual = fieldsOf(this.#schema.ast, command).filter(hasItsDefault)
-    return Iterable.map(omissionsOf(usual), (paths) => this.#without(command, bytes, [...filled, ...paths]))
-  }
-
   /**
-   * Returns the paths of the generated fields if the caller has supplied none of them. The proof is
-   * that the client's fingerprint, which `isOwn` recognizes, leaves them out.
-   */
-  generated(command: C, bytes: Uint8Array, isOwn: (hash: string) => boolean): Filled {
-    const paths = fieldsOf(this.#schema.ast, command).filter(varies).map(({ path }) => path)
-    return paths.length > 0 && Iterable.some(this.#omitting(command, bytes, paths), isOwn) ? paths : []
-  }
-
-  /**
-   * Yields the fingerprints that an earlier call may have stored for the same command. There are
+   * Returns the fingerprints that an earlier call may have stored for the same command. There are
    * several, because that call may have left out a field that now has its default value, or its
-   * schema may not have had the field yet. `generated` is the result of the method of that name.
+   * schema may not have had the field yet.
    */
-  *possible(command: C, bytes: Uint8Array, generated: Filled): Generator<string> {
-    yield this.whole(command, bytes)
-    yield* this.#omitting(command, bytes, [])
-    if (generated.length > 0) yield* this.#omitting(command, bytes, generated)
+  candidates(command: C, bytes: Uint8Array): Candidates {
+    const fields = fieldsOf(this.#schema.ast, command)
+    const usual = new Set(fields.filter(hasItsDefault))
+    const countMax = Math.max(2, Math.floor(encodedBytesMax / bytes.length))
+    const omissions = Array.from(Iterable.take(omissionsOf([...usual]), countMax))
+    return {
+      generated: pathsOf(fields.filter((field) => !usual.has(field) && !Exit.isExit(field.byDefault))),
+      whole: this.whole(command, bytes),
+      without: (filled) => Iterable.map(omissions, (paths) => this.#without(command, bytes, [...filled, ...paths]))
+    }
   }
 }

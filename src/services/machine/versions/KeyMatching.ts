@@ -5,14 +5,15 @@
  * `apply` never has to compute a key.
  */
 import * as Equal from "effect/Equal"
+import * as Iterable from "effect/Iterable"
 import * as Result from "effect/Result"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import { kinds } from "../encoding/plain/Parts.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Delivery } from "../interface/NodeHooks.ts"
 import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
-import { departs, fieldsOf } from "../keys/FilledFields.ts"
-import { Fingerprints, hashOf } from "../keys/Fingerprints.ts"
+import { departs, fieldsOf, type Filled } from "../keys/FilledFields.ts"
+import { type Candidates, Fingerprints, hashOf } from "../keys/Fingerprints.ts"
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
@@ -53,6 +54,23 @@ const procedureIn = (command: Uint8Array): number | undefined => {
   return hash
 }
 
+/**
+ * Returns the command's generated fields if its caller has supplied none of them. The proof is that
+ * the command's own fingerprint leaves them out.
+ */
+const filledBy = (command: Uint8Array, { generated, without }: Candidates): Filled =>
+  generated.length > 0 && Iterable.some(without(generated), (hash) => KeyEntries.hasFingerprint(command, hash))
+    ? generated
+    : []
+
+function* possible(all: ReadonlyArray<Candidates>, filled: Filled): Generator<string> {
+  for (const { whole, without } of all) {
+    yield whole
+    if (filled.length > 0) yield* without(filled)
+    yield* without([])
+  }
+}
+
 export class KeyMatching {
   /** The procedures for which this server, as the leader, has seen a key that wasn't stored yet. */
   readonly used: Set<string> = new Set()
@@ -79,6 +97,10 @@ export class KeyMatching {
       new Fingerprints(contract.schemas.command, contract.codecs.command)
     this.#fingerprints.set(contract, found)
     return found
+  }
+
+  #candidatesOf({ bytes, contract, value }: Form): Candidates {
+    return this.#fingerprintsOf(contract).candidates(value, bytes)
   }
 
   /**
@@ -126,12 +148,10 @@ export class KeyMatching {
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
     const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
     const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? []).filter(fits)]
-    const isOwn = (hash: string): boolean => KeyEntries.hasFingerprint(command, hash)
-    const generated = this.#fingerprintsOf(running.contract).generated(running.value, running.bytes, isOwn)
-    for (const { bytes, contract, value } of forms) {
-      for (const hash of this.#fingerprintsOf(contract).possible(value, bytes, generated)) {
-        if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
-      }
+    const own = this.#candidatesOf(running)
+    const all = [own, ...forms.slice(1).map((form) => this.#candidatesOf(form))]
+    for (const hash of possible(all, filledBy(command, own))) {
+      if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
     }
     return { command, finish: this.#isComparable(kept, forms, running) ? undefined : incomparable }
   }

@@ -7,6 +7,7 @@ import * as Schema from "effect/Schema"
 import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
 import * as KeyEntries from "../../../../src/services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import { Fingerprints } from "../../../../src/services/machine/keys/Fingerprints.ts"
 import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedCommands.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
@@ -117,6 +118,7 @@ describe("a repetition", () => {
       ["a generated default", constants("a"), { ...constants("a"), id }],
       ["both kinds of default", constants("a"), { id, ...constants("ab") }],
       ["a sixth default between others", constants("abcdf"), constants("abcdef")],
+      ["an eighteenth default", constants("abcdefghijklmnopq"), constants("abcdefghijklmnopqr")],
       ["several defaults", constants("abc"), constants("abcdefg")]
     ] as const
   )("may come from a page after a release has added %s", ([, before, after]) => {
@@ -131,6 +133,17 @@ describe("a repetition", () => {
       assert.deepStrictEqual([yield* click(second), yield* pay(second)], [100, 100])
       for (const name of Object.keys(after)) assert.strictEqual(yield* click(second, { [name]: "other" }), "KeyReused")
     }).pipe(running(first, 1)) as Effect.Effect<void>
+  })
+
+  it("costs the leader few encodings if it is large", () => {
+    const [{ codecs, schemas }] = chainOf(tillWith({ text: Schema.String, ...constants("abc") }))
+    const countFor = (length: number) => {
+      const command = { _tag: "Pay", ...a, text: "x".repeat(length), a: "a", b: "b", c: "c" }
+      const { without } = new Fingerprints(schemas.command, codecs.command)
+        .candidates(command, codecs.command.encode(command))
+      return Array.from(without([])).length
+    }
+    assert.deepStrictEqual([100, 60_000, 500_000].map(countFor), [8, 4, 2])
   })
 
   const withBoth = tillWith({ id: generated, currency: fixed("EUR") })
