@@ -20,7 +20,7 @@ export interface Claim {
 export interface HeapStates {
   readonly all: ReadonlyArray<HeapState>
   readonly claimOf: (bytes: Uint8Array) => Claim | undefined
-  /** Returns true if the command is for a state other than the key-value store. */
+  /** Returns true if the command is for a state in `all` other than the key-value store. */
   readonly isForMachine: (bytes: Uint8Array) => boolean
 }
 

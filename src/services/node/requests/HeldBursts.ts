@@ -34,6 +34,10 @@ interface Held {
   readonly origin: Origin
   readonly resume: (answer: Parameters<Caller>[0]) => void
   readonly deadlineMs: number
+  /** True for a machine's command. Others are held only to keep the order of their batch. */
+  readonly isCovered: boolean
+  /** The commands of the same call, including this one. */
+  readonly batch: () => ReadonlyArray<Held>
   queue: QueueName
   /** Set once the command is released, and waits for the log. */
   requestId: RequestId | undefined
@@ -46,6 +50,8 @@ export class HeldBursts {
   /** The held commands of each origin that has any. The origins take turns. */
   readonly #queues = new Map<QueueName, LinkedSet<Held>>()
   #isReleasing = false
+  /** The number of held commands without `isCovered`, such as those of locks. */
+  #uncovered = 0
 
   constructor(parts: Parts, limit: BurstLimit, enter: Enter) {
     this.#parts = parts
@@ -70,12 +76,14 @@ export class HeldBursts {
   hold(commands: ReadonlyArray<Asked>, resume: Caller, origin: Origin, head?: Uint8Array): () => void {
     const { fork, now, requests } = this.#parts
     const deadlineMs = now() + requests.timeoutMs
-    const all = commands.map((asked, at): Held => ({
+    const all: ReadonlyArray<Held> = commands.map((asked, at): Held => ({
       asked: { ...asked, command: Reads.copy(asked.command), fiber: Fiber.getCurrent() },
       head,
       origin,
       resume: (answer) => resume(answer, at),
       deadlineMs,
+      isCovered: this.#limit.covers(asked.command),
+      batch: () => all,
       queue: origin?.name,
       requestId: undefined
     }))
@@ -101,6 +109,7 @@ export class HeldBursts {
     const queue = this.#queues.get(one.queue) ?? new LinkedSet<Held>()
     this.#queues.set(one.queue, queue)
     queue.add(one)
+    if (!one.isCovered) this.#uncovered++
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, 1)
   }
 
@@ -108,6 +117,7 @@ export class HeldBursts {
   #remove(one: Held): boolean {
     const queue = this.#queues.get(one.queue)
     if (queue?.delete(one) !== true) return false
+    if (!one.isCovered) this.#uncovered--
     this.#queues.delete(one.queue)
     if (queue.size > 0) this.#queues.set(one.queue, queue)
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, -1)
@@ -125,11 +135,38 @@ export class HeldBursts {
   }
 
   /**
-   * True if the limit is reached, or if the node would refuse the command until it has measured its
-   * memory. A refused command takes no place, so all held ones would be refused at once.
+   * True if the command should wait until the node has measured its memory. The node would refuse
+   * it meanwhile, and then all other held commands, because a refused one takes no place.
    */
-  #lacksRoom({ asked }: Held): boolean {
-    return !this.#limit.fits(1) || this.#parts.memory?.admit(asked.command) === "Later"
+  #awaitsMeasurement({ asked }: Held): boolean {
+    // A measurement takes a snapshot, which is too long for a lock's command to wait behind.
+    if (this.#uncovered > 0) return false
+    try {
+      return this.#parts.memory?.admit(asked.command) === "Later"
+    } catch {
+      // The machine's `shrinks` has thrown. It does so again in `#pass`, which tells the caller.
+      return false
+    }
+  }
+
+  /** A switch may begin after a command has passed the wait of `Upgrades.ts`. */
+  #isSwitching({ asked, isCovered }: Held): boolean {
+    return isCovered && this.#takesCommands && this.#parts.upgrades.holdsCommand(asked.command)
+  }
+
+  /** Moves the rest of a command's batch to the queue `switching`, so that it keeps its order. */
+  #park({ batch }: Held): void {
+    for (const one of batch()) {
+      if (!this.#remove(one)) continue
+      one.queue = switching
+      this.#add(one)
+    }
+  }
+
+  /** The first parked command, if its switch has ended. It goes before the commands of origins. */
+  get #resumed(): Held | undefined {
+    const one = this.#queues.get(switching)?.first
+    return one === undefined || this.#isSwitching(one) ? undefined : one
   }
 
   /** Releases as many commands as the limit allows, and refuses those that have waited too long. */
@@ -137,18 +174,16 @@ export class HeldBursts {
     const nowMs = this.#parts.now()
     let left = releasedMax
     // The loop meets a queue again after `#remove` has moved it to the end.
-    for (const { first: one } of this.#queues.values()) {
+    for (const { first } of this.#queues.values()) {
+      const one = this.#resumed ?? first
       if (one === undefined) continue
-      const isLimited = this.#takesCommands && this.#limit.covers(one.asked.command)
-      // A switch may have begun after the command has passed the wait of `Upgrades.ts`.
-      const isSwitching = isLimited && this.#parts.upgrades.holdsCommand(one.asked.command)
+      const isSwitching = this.#isSwitching(one)
       if (isSwitching && one.queue !== switching) {
-        this.#remove(one)
-        one.queue = switching
-        this.#add(one)
+        this.#park(one)
         continue
       }
-      const mustWait = isSwitching || (isLimited && this.#lacksRoom(one))
+      const isLimited = this.#takesCommands && one.isCovered
+      const mustWait = isSwitching || (isLimited && (!this.#limit.fits(1) || this.#awaitsMeasurement(one)))
       if (mustWait && nowMs < one.deadlineMs) continue
       if (left-- === 0) return void this.#limit.changed.openUnsafe()
       this.#remove(one)

@@ -269,7 +269,7 @@ it.effect("held commands wait for a switch of versions", () => {
   }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
 })
 
-/** Holds one command for each of the machines 1 and 2, and records those that enter the log. */
+/** A command is one byte here. Its tens are its machine, and those below 10 are the store's. */
 const holding = Effect.fnUntraced(function*(more: object) {
   const parts = {
     fork: yield* FiberSet.makeRuntime(),
@@ -280,35 +280,49 @@ const holding = Effect.fnUntraced(function*(more: object) {
     upgrades: { holdsCommand: () => false },
     ...more
   }
-  const limit = { changed: Latch.makeUnsafe(), covers: () => true, fits: () => true }
+  const limit = { changed: Latch.makeUnsafe(), covers: ([byte = 0]: Uint8Array) => byte >= 10, fits: () => true }
   const entered: Array<unknown> = []
   const bursts = new HeldBursts(parts as never, limit as never, (commands) => {
     entered.push(...commands.map(({ command }) => command[0]))
     return []
   })
-  for (const machine of [1, 2]) {
-    bursts.hold([{ command: Uint8Array.of(machine), sequenced: undefined }], () => assert.fail("answered"), undefined)
-  }
-  yield* TestClock.adjust(0)
-  return entered
+  /** Holds the batches, and returns all commands that have entered the log a little later. */
+  return Effect.fnUntraced(function*(...batches: ReadonlyArray<ReadonlyArray<number>>) {
+    for (const batch of batches) {
+      const commands = batch.map((byte) => ({ command: Uint8Array.of(byte), sequenced: undefined }))
+      bursts.hold(commands, () => assert.fail("answered"), undefined)
+    }
+    yield* TestClock.adjust(200)
+    return entered
+  })
 })
 
-it.effect("a machine that is switching versions holds up no other machine", () =>
+it.effect("a machine that is switching versions holds up no other machine, and keeps its order", () =>
   Effect.gen(function*() {
-    const upgrades = { holdsCommand: ([machine]: Uint8Array): boolean => machine === 1 }
-    const entered = yield* holding({ upgrades })
-    assert.deepStrictEqual(entered, [2])
+    const upgrades = { holdsCommand: ([byte = 0]: Uint8Array): boolean => byte < 20 }
+    const hold = yield* holding({ upgrades })
+    assert.deepStrictEqual(yield* hold([10, 11, 21, 12], [20]), [20])
     upgrades.holdsCommand = () => false
-    yield* TestClock.adjust(100)
-    assert.deepStrictEqual(entered, [2, 1])
+    assert.deepStrictEqual(yield* hold([13, 14]), [20, 10, 11, 21, 12, 13, 14])
   }))
 
 it.effect("held commands wait while the leader measures its memory", () =>
   Effect.gen(function*() {
     const memory = { admit: () => "Later" }
-    const entered = yield* holding({ memory })
-    assert.deepStrictEqual(entered, [])
+    const hold = yield* holding({ memory })
+    assert.deepStrictEqual(yield* hold([10], [20]), [])
     memory.admit = () => "Fits"
-    yield* TestClock.adjust(100)
-    assert.deepStrictEqual(entered, [1, 2])
+    assert.deepStrictEqual(yield* hold(), [10, 20])
+  }))
+
+it.effect("a command of the store doesn't wait for that measurement", () =>
+  Effect.gen(function*() {
+    const hold = yield* holding({ memory: { admit: () => "Later" } })
+    assert.deepStrictEqual(yield* hold([10], [11, 1, 12]), [10, 11, 1])
+  }))
+
+it.effect("a machine whose shrinks throws holds up no commands", () =>
+  Effect.gen(function*() {
+    const hold = yield* holding({ memory: { admit: () => JSON.parse("no JSON") } })
+    assert.deepStrictEqual(yield* hold([10], [11]), [10, 11])
   }))
