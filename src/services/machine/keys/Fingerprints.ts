@@ -31,8 +31,11 @@ export const hashOf = (data: string | Uint8Array): string =>
 /** The most names of which `omissionsOf` tries each subset. Each one doubles the leader's work. */
 const combinedMax = 4
 
-/** Limits the omissions by the command's size, because the leader encodes it once for each. */
-const encodedBytesMax = 256 << 10
+/** The leader tries three omissions for a command with this many values, and none for more. */
+const valuesMax = 20_000
+
+/** Encoding and hashing this many bytes of a text take about as long as one value. */
+const bytesPerValue = 128
 
 type Fields = Readonly<Record<PropertyKey, unknown>>
 
@@ -120,6 +123,24 @@ const loosened = (ast: SchemaAST.AST): SchemaAST.AST => {
 const subsetsOf = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> =>
   items.reduce<ReadonlyArray<ReadonlyArray<A>>>((all, item) => all.flatMap((one) => [one, [...one, item]]), [[]])
 
+/** Counts the values of a command, but stops beyond `valuesMax`. */
+const countValues = (command: unknown): number => {
+  const found: Array<unknown> = [command]
+  for (const value of found) {
+    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) continue
+    for (const part of Predicate.isIterable(value) ? value : Object.values(value)) {
+      if (found.push(part) > valuesMax) return found.length
+    }
+  }
+  return found.length
+}
+
+/** Returns how many omissions the leader may try. It is blocked while it encodes each of them. */
+export const countOmissions = (command: unknown, bytes: Uint8Array): number => {
+  const size = countValues(command) + bytes.length / bytesPerValue
+  return size > valuesMax ? 0 : Math.floor(3 * valuesMax / size)
+}
+
 const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) => path)
 
 /**
@@ -128,7 +149,7 @@ const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) 
  */
 function* omissionsOf(fields: ReadonlyArray<Field>): Generator<Filled> {
   const names = [...new Set(fields.map(({ name }) => name))]
-  const added = Iterable.flatMap(names, (name, i) => [names.slice(i), [name]])
+  const added = Iterable.flatMap(names.toReversed(), (name, i) => [names.slice(-1 - i), [name]])
   const seen = new Set<string>()
   for (const some of Iterable.flatten([[names, []], added, subsetsOf(names.slice(0, combinedMax))])) {
     const id = JSON.stringify(some)
@@ -191,12 +212,11 @@ export class Fingerprints<C> {
   /**
    * Returns the fingerprints that an earlier call may have stored for the same command. There are
    * several, because that call may have left out a field that now has its default value, or its
-   * schema may not have had the field yet.
+   * schema may not have had the field yet. `countMax` is the result of `countOmissions`.
    */
-  candidates(command: C, bytes: Uint8Array): Candidates {
+  candidates(command: C, bytes: Uint8Array, countMax: number): Candidates {
     const fields = fieldsOf(this.#schema.ast, command)
     const usual = new Set(fields.filter(hasItsDefault))
-    const countMax = Math.max(2, Math.floor(encodedBytesMax / bytes.length))
     const omissions = Array.from(Iterable.take(omissionsOf([...usual]), countMax))
     return {
       generated: pathsOf(fields.filter((field) => !usual.has(field) && !Exit.isExit(field.byDefault))),

@@ -13,7 +13,7 @@ import * as Reply from "../encoding/Reply.ts"
 import type { Delivery } from "../interface/NodeHooks.ts"
 import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
 import { departs, fieldsOf, type Filled } from "../keys/FilledFields.ts"
-import { type Candidates, Fingerprints, hashOf } from "../keys/Fingerprints.ts"
+import { type Candidates, countOmissions, Fingerprints, hashOf } from "../keys/Fingerprints.ts"
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
@@ -99,10 +99,6 @@ export class KeyMatching {
     return found
   }
 
-  #candidatesOf({ bytes, contract, value }: Form): Candidates {
-    return this.#fingerprintsOf(contract).candidates(value, bytes)
-  }
-
   /**
    * Expresses the command in the earlier version `contract`. Returns `undefined` unless converting
    * the result back to the running version gives the same command.
@@ -140,6 +136,12 @@ export class KeyMatching {
    * is the same, and the returned command carries that fingerprint.
    */
   #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
+    const refused = (forms: ReadonlyArray<Form>): Matched => ({
+      command,
+      finish: this.#isComparable(kept, forms, running) ? undefined : incomparable
+    })
+    const countMax = countOmissions(running.value, running.bytes)
+    if (countMax === 0) return refused([running])
     // Suppose that this command sets a field to a value other than its default, and that an earlier
     // version lacks the field. A first call from a client of that version got the default, and so
     // had another payload. So don't try this command's form in that version, which would match it.
@@ -148,12 +150,14 @@ export class KeyMatching {
       !fieldsOf(running.contract.schemas.command.ast, running.value, value).some(departs)
     const earlier = this.#chain.filter(({ version }) => version < running.contract.version)
     const forms = [running, ...earlier.flatMap((contract) => this.#earlier(contract, running) ?? []).filter(fits)]
-    const own = this.#candidatesOf(running)
-    const all = [own, ...forms.slice(1).map((form) => this.#candidatesOf(form))]
+    const candidatesOf = ({ bytes, contract, value }: Form): Candidates =>
+      this.#fingerprintsOf(contract).candidates(value, bytes, countMax)
+    const own = candidatesOf(running)
+    const all = [own, ...forms.slice(1).map(candidatesOf)]
     for (const hash of possible(all, filledBy(command, own))) {
       if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
     }
-    return { command, finish: this.#isComparable(kept, forms, running) ? undefined : incomparable }
+    return refused(forms)
   }
 
   #withFingerprint(command: Uint8Array, running: Form): Matched {

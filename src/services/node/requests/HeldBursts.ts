@@ -1,7 +1,7 @@
 /**
- * Holds back the commands that exceed `BurstLimit.ts`, in their order, until earlier ones are
- * applied. The node sees a held command only when it is released, as if the network had delayed it.
- * Holding, unlike refusing, needs no retry by the caller.
+ * Holds back the commands that exceed `BurstLimit.ts`, until earlier ones are applied. Each batch
+ * keeps its order. The node sees a held command only when it is released, as if the network had
+ * delayed it. Holding, unlike refusing, needs no retry by the caller.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
 import * as KeyEntries from "../../../../src/services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
-import { Fingerprints } from "../../../../src/services/machine/keys/Fingerprints.ts"
+import { countOmissions } from "../../../../src/services/machine/keys/Fingerprints.ts"
 import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedCommands.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
@@ -135,16 +135,23 @@ describe("a repetition", () => {
     }).pipe(running(first, 1)) as Effect.Effect<void>
   })
 
-  it("costs the leader few encodings if it is large", () => {
-    const [{ codecs, schemas }] = chainOf(tillWith({ text: Schema.String, ...constants("abc") }))
-    const countFor = (length: number) => {
-      const command = { _tag: "Pay", ...a, text: "x".repeat(length), a: "a", b: "b", c: "c" }
-      const { without } = new Fingerprints(schemas.command, codecs.command)
-        .candidates(command, codecs.command.encode(command))
-      return Array.from(without([])).length
-    }
-    assert.deepStrictEqual([100, 60_000, 500_000].map(countFor), [8, 4, 2])
+  it("costs the leader fewer encodings, the larger it is", () => {
+    const countFor = (values: number, bytes = 0) =>
+      countOmissions({ lines: new Set([Array(values - 3).fill(0)]) }, new Uint8Array(bytes))
+    assert.deepStrictEqual([countFor(1000), countFor(20_000), countFor(20_001)], [60, 3, 0])
+    assert.deepStrictEqual([countFor(3, 1 << 20), countFor(3, 4 << 20)], [7, 0])
   })
+
+  const withNumbers = tillWith({ id, numbers: Schema.Array(Schema.Int), currency: fixed("EUR") })
+
+  it.effect("must be the same call if it is too large for a search, also after a client of 0.6.0", () =>
+    Effect.gen(function*() {
+      const numbers = Array(20_000).fill(1)
+      for (let i = 0; i < 2; i++) assert.strictEqual(yield* pay(withNumbers, { numbers }), 100)
+      assert.strictEqual(yield* pay(withNumbers, { numbers, currency: "EUR" }), "KeyReused")
+      yield* sendWhole(withNumbers, { ...a, order: "b", id: "x", numbers, currency: "EUR" })
+      assert.strictEqual(yield* pay(withNumbers, { order: "b", id: "x", numbers }), 200)
+    }).pipe(running(withNumbers, 1)))
 
   const withBoth = tillWith({ id: generated, currency: fixed("EUR") })
 
