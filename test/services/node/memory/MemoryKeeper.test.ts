@@ -245,6 +245,7 @@ it.effect("a state is dropped only after hashing has released it", () =>
       machine: {
         nodeHooks: { stateInHeap: { bytes: () => 900_000, copyBytes: () => 0, drop: () => done.push("drop") } }
       },
+      options: {},
       compactor: { released: Effect.void },
       copyWork: { isRunning: () => isHashing },
       subscriptions: { pausedFor: (work: unknown) => work }
