@@ -139,6 +139,9 @@ export class HeldBursts {
    * it meanwhile, and then all other held commands, because a refused one takes no place.
    */
   #awaitsMeasurement({ asked }: Held): boolean {
+    // A session's client retries a refused command, but gives up on a slow attempt. It then can't
+    // tell whether the command was applied.
+    if (asked.sequenced !== undefined) return false
     // A measurement takes a snapshot, which is too long for a lock's command to wait behind.
     if (this.#uncovered > 0) return false
     try {

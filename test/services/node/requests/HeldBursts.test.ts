@@ -269,7 +269,7 @@ it.effect("held commands wait for a switch of versions", () => {
   }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
 })
 
-/** A command is one byte here. Its tens are its machine, and those below 10 are the store's. */
+/** A command is one byte here. Its tens are its machine: 0 is the store, and 9 uses a session. */
 const holding = Effect.fnUntraced(function*(more: object) {
   const parts = {
     fork: yield* FiberSet.makeRuntime(),
@@ -289,7 +289,10 @@ const holding = Effect.fnUntraced(function*(more: object) {
   /** Holds the batches, and returns all commands that have entered the log a little later. */
   return Effect.fnUntraced(function*(...batches: ReadonlyArray<ReadonlyArray<number>>) {
     for (const batch of batches) {
-      const commands = batch.map((byte) => ({ command: Uint8Array.of(byte), sequenced: undefined }))
+      const commands = batch.map((byte) => ({
+        command: Uint8Array.of(byte),
+        sequenced: byte >= 90 ? { session: 1, sequence: byte, firstUnanswered: 1 } : undefined
+      }))
       bursts.hold(commands, () => assert.fail("answered"), undefined)
     }
     yield* TestClock.adjust(200)
@@ -319,6 +322,12 @@ it.effect("a command of the store doesn't wait for that measurement", () =>
   Effect.gen(function*() {
     const hold = yield* holding({ memory: { admit: () => "Later" } })
     assert.deepStrictEqual(yield* hold([10], [11, 1, 12]), [10, 11, 1])
+  }))
+
+it.effect("a command in a session doesn't wait for that measurement, because its client retries", () =>
+  Effect.gen(function*() {
+    const hold = yield* holding({ memory: { admit: () => "Later" } })
+    assert.deepStrictEqual(yield* hold([90], [10]), [90])
   }))
 
 it.effect("a machine whose shrinks throws holds up no commands", () =>
