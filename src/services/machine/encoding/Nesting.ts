@@ -12,7 +12,8 @@ const isContainer = (value: object): boolean =>
   Array.isArray(value) || value instanceof Map || value instanceof Set
   || Object.getPrototypeOf(value) === Object.prototype
 
-const partsOf = (value: object): ReadonlyArray<unknown> => {
+/** Doesn't use the iterator of other classes, because that of an `Option` yields the option. */
+export const partsOf = (value: object): ReadonlyArray<unknown> => {
   if (Array.isArray(value)) return value
   if (value instanceof Map) return [...value.keys(), ...value.values()]
   if (value instanceof Set) return [...value]

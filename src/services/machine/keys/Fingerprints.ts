@@ -18,6 +18,7 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import type * as Crypto from "node:crypto"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
+import { partsOf } from "../encoding/Nesting.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
 import { defaultOf, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
@@ -126,9 +127,12 @@ const subsetsOf = <A>(items: ReadonlyArray<A>): ReadonlyArray<ReadonlyArray<A>> 
 /** Counts the values of a command, but stops beyond `valuesMax`. */
 const countValues = (command: unknown): number => {
   const found: Array<unknown> = [command]
+  // Some values refer to themselves, such as an empty `Chunk`.
+  const seen = new Set<object>()
   for (const value of found) {
-    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) continue
-    for (const part of Predicate.isIterable(value) ? value : Object.values(value)) {
+    if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) continue
+    seen.add(value)
+    for (const part of partsOf(value)) {
       if (found.push(part) > valuesMax) return found.length
     }
   }
@@ -141,6 +145,8 @@ export const countOmissions = (command: unknown, bytes: Uint8Array): number => {
   return size > valuesMax ? 0 : Math.floor(3 * valuesMax / size)
 }
 
+const namesOf = (fields: ReadonlyArray<Field>): ReadonlyArray<string> => [...new Set(fields.map(({ name }) => name))]
+
 const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) => path)
 
 /**
@@ -148,7 +154,7 @@ const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) 
  * fields, it yields only what a release typically adds: one field anywhere, or several at the end.
  */
 function* omissionsOf(fields: ReadonlyArray<Field>): Generator<Filled> {
-  const names = [...new Set(fields.map(({ name }) => name))]
+  const names = namesOf(fields)
   const added = Iterable.flatMap(names.toReversed(), (name, i) => [names.slice(-1 - i), [name]])
   const seen = new Set<string>()
   for (const some of Iterable.flatten([[names, []], added, subsetsOf(names.slice(0, combinedMax))])) {
@@ -165,6 +171,8 @@ export interface Candidates {
   readonly generated: Filled
   /** The fingerprint of a client of 0.6.0. */
   readonly whole: string
+  /** False if an earlier call may have left out other fields than `without` tries. */
+  readonly isComplete: boolean
   /** Returns a fingerprint for each omission. Each of them also leaves out `filled`. */
   readonly without: (filled: Filled) => Iterable<string>
 }
@@ -221,6 +229,7 @@ export class Fingerprints<C> {
     return {
       generated: pathsOf(fields.filter((field) => !usual.has(field) && !Exit.isExit(field.byDefault))),
       whole: this.whole(command, bytes),
+      isComplete: omissions.length === 2 ** namesOf([...usual]).length,
       without: (filled) => Iterable.map(omissions, (paths) => this.#without(command, bytes, [...filled, ...paths]))
     }
   }

@@ -28,6 +28,11 @@ interface Form {
   readonly bytes: Uint8Array
 }
 
+interface Compared extends Matched {
+  /** True if the comparison has proven that the first call had another payload. */
+  readonly isOther?: boolean
+}
+
 /**
  * Removes the prefix that marks a reply as the stored reply of an earlier call. It is used if the
  * client has sent no idempotency key, because such a client may run Titan 0.5.0, which can't read
@@ -135,13 +140,11 @@ export class KeyMatching {
    * releases and versions could have computed. If one matches the stored fingerprint, the payload
    * is the same, and the returned command carries that fingerprint.
    */
-  #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
-    const refused = (forms: ReadonlyArray<Form>): Matched => ({
-      command,
-      finish: this.#isComparable(kept, forms, running) ? undefined : incomparable
-    })
+  #compared(command: Uint8Array, kept: Kept, running: Form): Compared {
+    const refused = (forms: ReadonlyArray<Form>, isComplete: boolean): Compared =>
+      this.#isComparable(kept, forms, running) ? { command, isOther: isComplete } : { command, finish: incomparable }
     const countMax = countOmissions(running.value, running.bytes)
-    if (countMax === 0) return refused([running])
+    if (countMax === 0) return refused([running], false)
     // Suppose that this command sets a field to a value other than its default, and that an earlier
     // version lacks the field. A first call from a client of that version got the default, and so
     // had another payload. So don't try this command's form in that version, which would match it.
@@ -157,10 +160,10 @@ export class KeyMatching {
     for (const hash of possible(all, filledBy(command, own))) {
       if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
     }
-    return refused(forms)
+    return refused(forms, all.every(({ isComplete }) => isComplete))
   }
 
-  #withFingerprint(command: Uint8Array, running: Form): Matched {
+  #withFingerprint(command: Uint8Array, running: Form): Compared {
     const kept = this.#keys.isReused(command) ? this.#keys.kept(command) : undefined
     return kept === undefined ? { command } : this.#compared(command, kept, running)
   }
@@ -184,7 +187,7 @@ export class KeyMatching {
   #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
     if (!this.#keys.has(command) || !this.#isAgreed(running)) return undefined
     const matched = this.#withFingerprint(command, running)
-    return matched.finish === undefined && this.#keys.isReused(matched.command) ? undefined : matched
+    return matched.isOther === true ? undefined : matched
   }
 
   /**

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcTest from "effect/rpc/RpcTest"
 import * as Schema from "effect/Schema"
@@ -12,6 +13,8 @@ import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedComma
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { constructed, exact, lossy, schemaOf } from "../state/builtInSchemas.ts"
+import { valuesOf } from "../state/builtInValues.ts"
 import { a, call, deploy, fields, following, keyed, type Release, release, running } from "./releases.ts"
 
 let made = 0
@@ -141,6 +144,20 @@ describe("a repetition", () => {
     assert.deepStrictEqual([countFor(1000), countFor(20_000), countFor(20_001)], [60, 3, 0])
     assert.deepStrictEqual([countFor(3, 1 << 20), countFor(3, 4 << 20)], [7, 0])
   })
+
+  it("is searched if it has a small value of any built-in schema", () => {
+    const isSkipped = (value: unknown) => countOmissions({ value }, new Uint8Array()) < 16
+    const names = [...exact, ...lossy, ...Object.keys(constructed)]
+    assert.deepStrictEqual(names.filter((name) => valuesOf(schemaOf(name), 1).some(isSkipped)), [])
+  })
+
+  const withOption = tillWith({ note: Schema.Option(Schema.String), currency: fixed("EUR") })
+
+  it.effect("may state a default beside an Option", () =>
+    Effect.gen(function*() {
+      yield* pay(withOption, { note: Option.some("tea") })
+      assert.strictEqual(yield* pay(withOption, { note: Option.some("tea"), currency: "EUR" }), 100)
+    }).pipe(running(withOption, 1)))
 
   const withNumbers = tillWith({ id, numbers: Schema.Array(Schema.Int), currency: fixed("EUR") })
 

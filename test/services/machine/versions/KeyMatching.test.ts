@@ -59,6 +59,27 @@ describe("the leader", () => {
       for (let i = 0; i < 2; i++) assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
     }).pipe(running(first, 1)))
 
+  it.effect.each([
+    { size: 20_001, names: "ab", stated: "b" },
+    { size: 15_000, names: "abcd", stated: "bd" },
+    { size: 0, names: "abcdef", stated: "bdf" }
+  ])("refuses such a client if it can't try all forms of $size values and the defaults $names", (one) => {
+    const byName = <A>(names: string, of: (name: string) => A) =>
+      Object.fromEntries(names.split("").map((name) => [name, of(name)]))
+    const fields = {
+      numbers: Schema.Array(Schema.Int),
+      ...byName(one.names, (name) => Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed(name))))
+    }
+    const till = release({ commands: [keyed("Pay", fields)] })
+    const edited = release({ commands: [keyed("Pay", fields, ({ cents, order }) => `${order}/${cents}`)] })
+    const payload = { ...a, numbers: Array(one.size).fill(1) }
+    return Effect.gen(function*() {
+      yield* call(till, "Pay", { ...payload, ...byName(one.stated, String) })
+      assert.strictEqual(yield* reasonOf(edited, "Pay", payload), "KeyReused")
+      assert.strictEqual(yield* call(till, "Pay", { ...payload, order: "b" }), 200)
+    }).pipe(running(till, 1))
+  })
+
   it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
     Effect.gen(function*() {
       const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
