@@ -43,6 +43,12 @@ interface Held {
   requestId: RequestId | undefined
 }
 
+/**
+ * True if a snapshot takes too long for the command to wait behind it. A lock must be renewed in
+ * time. A session's client gives up on a slow attempt, and then can't tell whether it was applied.
+ */
+const isUrgent = ({ asked, isCovered }: Held): boolean => !isCovered || asked.sequenced !== undefined
+
 export class HeldBursts {
   readonly #parts: Parts
   readonly #limit: BurstLimit
@@ -50,8 +56,8 @@ export class HeldBursts {
   /** The held commands of each origin that has any. The origins take turns. */
   readonly #queues = new Map<QueueName, LinkedSet<Held>>()
   #isReleasing = false
-  /** The number of held commands without `isCovered`, such as those of locks. */
-  #uncovered = 0
+  /** The number of held commands that are urgent. */
+  #urgent = 0
 
   constructor(parts: Parts, limit: BurstLimit, enter: Enter) {
     this.#parts = parts
@@ -109,7 +115,7 @@ export class HeldBursts {
     const queue = this.#queues.get(one.queue) ?? new LinkedSet<Held>()
     this.#queues.set(one.queue, queue)
     queue.add(one)
-    if (!one.isCovered) this.#uncovered++
+    if (isUrgent(one)) this.#urgent++
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, 1)
   }
 
@@ -117,7 +123,7 @@ export class HeldBursts {
   #remove(one: Held): boolean {
     const queue = this.#queues.get(one.queue)
     if (queue?.delete(one) !== true) return false
-    if (!one.isCovered) this.#uncovered--
+    if (isUrgent(one)) this.#urgent--
     this.#queues.delete(one.queue)
     if (queue.size > 0) this.#queues.set(one.queue, queue)
     this.#parts.requests.countHeld(one.origin, one.asked.command.length, -1)
@@ -139,11 +145,7 @@ export class HeldBursts {
    * it meanwhile, and then all other held commands, because a refused one takes no place.
    */
   #awaitsMeasurement({ asked }: Held): boolean {
-    // A session's client retries a refused command, but gives up on a slow attempt. It then can't
-    // tell whether the command was applied.
-    if (asked.sequenced !== undefined) return false
-    // A measurement takes a snapshot, which is too long for a lock's command to wait behind.
-    if (this.#uncovered > 0) return false
+    if (this.#urgent > 0) return false
     try {
       return this.#parts.memory?.admit(asked.command) === "Later"
     } catch {

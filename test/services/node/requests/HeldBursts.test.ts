@@ -327,7 +327,7 @@ it.effect("a command of the store doesn't wait for that measurement", () =>
 it.effect("a command in a session doesn't wait for that measurement, because its client retries", () =>
   Effect.gen(function*() {
     const hold = yield* holding({ memory: { admit: () => "Later" } })
-    assert.deepStrictEqual(yield* hold([90], [10]), [90])
+    assert.deepStrictEqual(yield* hold([10], [90], [11]), [10, 90])
   }))
 
 it.effect("a machine whose shrinks throws holds up no commands", () =>
