@@ -38,7 +38,8 @@ it.live.each([1, 3])("%i servers survive a burst, and restart", (size) =>
       yield* caughtUp(cluster)
       assert.isAtLeast(yield* client.read(), added)
     }).pipe(
-      Effect.provide(RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 15_000 })),
+      // After an attempt that has timed out, the client would report no `DiskFull`.
+      Effect.provide(RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 15_000, attemptMs: 15_000 })),
       Effect.onError(() => Effect.logError(cluster.nodes.map((node) => node.output().slice(-3000)).join("\n")))
     )
   }))

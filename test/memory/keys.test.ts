@@ -93,7 +93,9 @@ it.live.each(loads)(
     Effect.gen(function*() {
       const cluster = yield* LocalCluster.make({ size: 1, root: yield* temporaryDirectory, nodeOptions, program })
       const node = cluster.nodes[0] ?? assert.fail("no node")
-      const client = RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 60_000 })
+      // A nearly full server takes a batch in small steps. If an attempt timed out meanwhile, the
+      // client would rightly report a later refusal as an unknown outcome.
+      const client = RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 60_000, attemptMs: 60_000 })
       yield* fillAndExpire(node, load).pipe(
         Effect.provide(Layer.provide(Tickets.layerClient(), client)),
         Effect.onError(() => Effect.logError(node.output().slice(-3000)))
