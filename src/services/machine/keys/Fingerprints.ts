@@ -21,7 +21,7 @@ import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { partsOf } from "../encoding/Nesting.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
-import { defaultOf, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
+import { defaultOf, excludes, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
@@ -50,7 +50,7 @@ const isPlain = (value: unknown): value is Fields =>
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
 /** True if a command may have a default to leave out, or a `Map` or `Set` to sort. */
-export const canReduce = ({ ast }: Schema.Top): boolean =>
+export const canReduce = ({ ast }: Pick<Schema.Top, "ast">): boolean =>
   allParts(ast).some((part) => part._tag === "Declaration" || defaultOf(part) !== undefined)
 
 /**
@@ -145,8 +145,6 @@ export const countOmissions = (command: unknown, bytes: Uint8Array): number => {
   return size > valuesMax ? 0 : Math.floor(3 * valuesMax / size)
 }
 
-const namesOf = (fields: ReadonlyArray<Field>): ReadonlyArray<string> => [...new Set(fields.map(({ name }) => name))]
-
 const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) => path)
 
 /**
@@ -154,7 +152,7 @@ const pathsOf = (fields: ReadonlyArray<Field>): Filled => fields.map(({ path }) 
  * fields, it yields only what a release typically adds: one field anywhere, or several at the end.
  */
 function* omissionsOf(fields: ReadonlyArray<Field>): Generator<Filled> {
-  const names = namesOf(fields)
+  const names = [...new Set(fields.map(({ name }) => name))]
   const added = Iterable.flatMap(names.toReversed(), (name, i) => [names.slice(-1 - i), [name]])
   const seen = new Set<string>()
   for (const some of Iterable.flatten([[names, []], added, subsetsOf(names.slice(0, combinedMax))])) {
@@ -171,8 +169,6 @@ export interface Candidates {
   readonly generated: Filled
   /** The fingerprint of a client of 0.6.0. */
   readonly whole: string
-  /** False if an earlier call may have left out other fields than `without` tries. */
-  readonly isComplete: boolean
   /** Returns a fingerprint for each omission. Each of them also leaves out `filled`. */
   readonly without: (filled: Filled) => Iterable<string>
 }
@@ -210,6 +206,16 @@ export class Fingerprints<C> {
     }
   }
 
+  /**
+   * True if all clients compute the same fingerprint for a call of this command's procedure.
+   * Otherwise `candidates` may miss the one that an earlier call has stored.
+   */
+  isExact(command: C): boolean {
+    const { ast: all } = this.#schema
+    const procedures = all._tag === "Union" ? all.types : [all]
+    return procedures.every((ast) => excludes(ast, command as object) || !canReduce({ ast }))
+  }
+
   /** Returns the hash of the fields that the caller has supplied. */
   supplied(command: C, bytes: Uint8Array): string {
     return isFlat(command)
@@ -229,7 +235,6 @@ export class Fingerprints<C> {
     return {
       generated: pathsOf(fields.filter((field) => !usual.has(field) && !Exit.isExit(field.byDefault))),
       whole: this.whole(command, bytes),
-      isComplete: omissions.length === 2 ** namesOf([...usual]).length,
       without: (filled) => Iterable.map(omissions, (paths) => this.#without(command, bytes, [...filled, ...paths]))
     }
   }

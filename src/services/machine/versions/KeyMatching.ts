@@ -141,8 +141,8 @@ export class KeyMatching {
    * is the same, and the returned command carries that fingerprint.
    */
   #compared(command: Uint8Array, kept: Kept, running: Form): Compared {
-    const refused = (forms: ReadonlyArray<Form>, isComplete: boolean): Compared =>
-      this.#isComparable(kept, forms, running) ? { command, isOther: isComplete } : { command, finish: incomparable }
+    const refused = (forms: ReadonlyArray<Form>, isOther: boolean): Compared =>
+      this.#isComparable(kept, forms, running) ? { command, isOther } : { command, finish: incomparable }
     const countMax = countOmissions(running.value, running.bytes)
     if (countMax === 0) return refused([running], false)
     // Suppose that this command sets a field to a value other than its default, and that an earlier
@@ -160,7 +160,7 @@ export class KeyMatching {
     for (const hash of possible(all, filledBy(command, own))) {
       if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
     }
-    return refused(forms, all.every(({ isComplete }) => isComplete))
+    return refused(forms, forms.every(({ contract, value }) => this.#fingerprintsOf(contract).isExact(value)))
   }
 
   #withFingerprint(command: Uint8Array, running: Form): Compared {

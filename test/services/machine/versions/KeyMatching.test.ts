@@ -7,6 +7,8 @@ import { a, call, deploy, following, keyed, release, running, unkeyed } from "..
 
 const first = release({ commands: [keyed("Pay")] })
 const reasonOf = (...given: Parameters<typeof call>) => Effect.map(Effect.flip(call(...given)), ({ reason }) => reason)
+const finerKey = ({ cents, order }: typeof a) => `${order}/${cents}`
+const country = Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("DE")))
 
 describe("the leader", () => {
   it.effect("adds the key for a client of the next version, which has lost it", () =>
@@ -54,7 +56,7 @@ describe("the leader", () => {
 
   it.effect("leaves a client its key if that tells another payload from the stored one", () =>
     Effect.gen(function*() {
-      const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
+      const edited = release({ commands: [keyed("Pay", {}, finerKey)] })
       yield* call(first, "Pay", a)
       for (let i = 0; i < 2; i++) assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
     }).pipe(running(first, 1)))
@@ -71,7 +73,7 @@ describe("the leader", () => {
       ...byName(one.names, (name) => Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed(name))))
     }
     const till = release({ commands: [keyed("Pay", fields)] })
-    const edited = release({ commands: [keyed("Pay", fields, ({ cents, order }) => `${order}/${cents}`)] })
+    const edited = release({ commands: [keyed("Pay", fields, finerKey)] })
     const payload = { ...a, numbers: Array(one.size).fill(1) }
     return Effect.gen(function*() {
       yield* call(till, "Pay", { ...payload, ...byName(one.stated, String) })
@@ -80,9 +82,28 @@ describe("the leader", () => {
     }).pipe(running(till, 1))
   })
 
+  it.effect("refuses such a client if its repetition differs by one of two defaults of the same name", () => {
+    const address = Schema.Struct({ country })
+    const till = release({ commands: [keyed("Pay", { from: address, to: address })] })
+    const edited = release({ commands: [keyed("Pay", { from: address, to: address }, finerKey)] })
+    return Effect.gen(function*() {
+      yield* call(till, "Pay", { ...a, from: {}, to: { country: "DE" } })
+      assert.strictEqual(yield* reasonOf(edited, "Pay", { ...a, from: { country: "DE" }, to: {} }), "KeyReused")
+    }).pipe(running(till, 1))
+  })
+
+  it.effect("leaves a client its key if only another procedure has a default", () => {
+    const till = release({ commands: [keyed("Pay"), keyed("Tip", { country })] })
+    const edited = release({ commands: [keyed("Pay", {}, finerKey), keyed("Tip", { country })] })
+    return Effect.gen(function*() {
+      yield* call(till, "Pay", a)
+      assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
+    }).pipe(running(till, 1))
+  })
+
   it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
     Effect.gen(function*() {
-      const edited = release({ commands: [keyed("Pay", {}, ({ cents, order }) => `${order}/${cents}`)] })
+      const edited = release({ commands: [keyed("Pay", {}, finerKey)] })
       yield* call(first, "Pay", a)
       assert.strictEqual(yield* call(edited, "Pay", a), 100)
       yield* call(edited, "Pay", { order: "b", cents: 1 })
