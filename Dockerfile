@@ -1,5 +1,5 @@
 # A server of Titan, and its commands: docs/operations/deploy.md#titan-serve-in-docker
-FROM node:24.21.0-slim AS base
+FROM node:26.15.1-slim AS base
 
 FROM base AS build
 WORKDIR /titan

@@ -26,17 +26,23 @@ it.effect("money moves once, even if the leader crashes during the transfer", ()
 const sum = (balances: ReadonlyMap<string, number>) => [...balances.values()].reduce((a, b) => a + b, 0)
 
 it.effect("clusters under faults neither make nor lose money", () =>
-  Simulation.check(Bank, {
-    command: (draws) => {
-      const from = draws.pick(["ada", "ben"])
-      const to = draws.pick(["cleo", "dan"])
-      const amount = draws.between(1, 50)
-      return draws.between(1, 3) === 1 ? { _tag: "Deposit", to: from, amount } : { _tag: "Transfer", from, to, amount }
+  Simulation.check(
+    Bank,
+    {
+      command: (draws) => {
+        const from = draws.pick(["ada", "ben"])
+        const to = draws.pick(["cleo", "dan"])
+        const amount = draws.between(1, 50)
+        return draws.between(1, 3) === 1
+          ? { _tag: "Deposit", to: from, amount }
+          : { _tag: "Transfer", from, to, amount }
+      },
+      query: (draws) => draws.pick(["ada", "ben", "cleo", "dan"]),
+      invariant: {
+        "no account is overdrawn": (balances) => [...balances.values()].every((balance) => balance >= 0),
+        "only a deposit changes the sum": (balances, { before, command }) =>
+          sum(balances) - sum(before) === (command._tag === "Deposit" ? command.amount : 0)
+      }
     },
-    query: (draws) => draws.pick(["ada", "ben", "cleo", "dan"]),
-    invariant: {
-      "no account is overdrawn": (balances) => [...balances.values()].every((balance) => balance >= 0),
-      "only a deposit changes the sum": (balances, { before, command }) =>
-        sum(balances) - sum(before) === (command._tag === "Deposit" ? command.amount : 0)
-    }
-  }, { seeds: 3 }), 120_000)
+    { seeds: 3 }
+  ), 120_000)

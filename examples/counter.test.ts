@@ -21,9 +21,17 @@ it.effect("acknowledged commands survive a crash of the leader", () =>
     assert.strictEqual(yield* Counter.on({ ...cluster.client, read: cluster.machine(first).query }).read(), 5)
   }))
 
-it.effect("clusters never miscount under random faults", () =>
-  Simulation.check(Counter, {
-    command: (draws) => ({ add: draws.between(1, 9) }),
-    query: () => undefined,
-    invariant: (total, { before, command, result }) => total - before === command.add && result === total
-  }, { seeds: 3 }), 120_000)
+it.effect(
+  "clusters never miscount under random faults",
+  () =>
+    Simulation.check(
+      Counter,
+      {
+        command: (draws) => ({ add: draws.between(1, 9) }),
+        query: () => undefined,
+        invariant: (total, { before, command, result }) => total - before === command.add && result === total
+      },
+      { seeds: 3 }
+    ),
+  120_000
+)

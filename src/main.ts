@@ -4,8 +4,10 @@
  * can't run.
  */
 import * as CompiledScript from "./cli/CompiledScript.ts"
-import * as Relaunch from "./cli/Relaunch.ts"
 import * as ShortCommands from "./cli/ShortCommands.ts"
+
+/** Deno and Bun state a version of Node too, which says little about them. */
+const isNode = !("Deno" in globalThis || "Bun" in globalThis)
 
 /**
  * Returns the directory that caches compiled code, or `undefined` if there is no safe one. The
@@ -65,7 +67,6 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
   const path = `${import.meta.dirname}/cli/titan.cjs`
   if (!process.getBuiltinModule("node:fs").existsSync(path)) return false
   const isServer = /^(?:serve$|--config)/.test(args[0] ?? "serve")
-  const isNode = !("Deno" in globalThis || "Bun" in globalThis)
   const v8 = isServer && isNode ? process.getBuiltinModule("node:v8") : undefined
   const runtime = `${process.version}-${process.arch}`
   // V8 accepts cached code only if it was compiled with the same V8 options. `titan dev` starts
@@ -87,15 +88,12 @@ const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): b
 }
 
 const [major = 0, minor = 0] = process.versions.node.split(".").map(Number)
-const isRelaunched = Relaunch.followLauncher()
 
-if (major < 22 || (major === 22 && minor < 19)) {
-  if (isRelaunched || !(await Relaunch.start(import.meta.url))) {
-    process.stderr.write(
-      `titan needs Node 22.19 or later, but this is ${process.versions.node}: install a later version. In a clone of Titan, run \`npm ci\`, which installs one for it\n`
-    )
-    process.exitCode = 2
-  }
+if (isNode && (major < 26 || (major === 26 && minor < 1))) {
+  process.stderr.write(
+    `titan needs Node 26.1 or later, but this is ${process.versions.node}: install a later version\n`
+  )
+  process.exitCode = 2
 } else if (process.argv[2] === "--guard-command") {
   // This process is a watchdog: it ends the commands that `titan lock` or a queue worker has
   // started, if that parent is killed or paused. It loads only its own module, so that it starts

@@ -8,8 +8,8 @@ import { spawnSync } from "node:child_process"
 import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
-import { type InterfaceDeclaration, type Node, SyntaxKind } from "typescript/unstable/ast"
-import { API, type Project, type Symbol as Named, SymbolFlags } from "typescript/unstable/sync"
+import { type InterfaceDeclaration, type Node, SyntaxKind } from "typescript/ast"
+import { API, type Project, type Symbol as Named, SymbolFlags } from "typescript/sync"
 import { publicModules } from "./docs/PublicExports.ts"
 
 const root = resolve(import.meta.dirname, "..")
@@ -41,7 +41,7 @@ const identifiersIn = (node: Node): Array<Node> => {
 }
 
 /** Returns Titan's types that the exports of the root files mention, directly or not. */
-const usedTypes = ({ checker, program, rootFiles }: Project): ReadonlyArray<UsedType> => {
+const usedTypes = ({ checker, program }: Project): ReadonlyArray<UsedType> => {
   const original = (one: Named): Named => one.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(one) : one
   const exportsOf = (module: Named): ReadonlyArray<Named> =>
     checker.getExportsOfModule(module).map(original)
@@ -50,7 +50,7 @@ const usedTypes = ({ checker, program, rootFiles }: Project): ReadonlyArray<Used
     exportsOf(checker.getSymbolAtLocation(program.getSourceFile(file) ?? assert.fail(file)) ?? assert.fail(file))
   const typeFlags = SymbolFlags.Class | SymbolFlags.Interface | SymbolFlags.TypeAlias
   const followed = typeFlags | SymbolFlags.BlockScopedVariable | SymbolFlags.Function
-  const reached = new Set(rootFiles.flatMap(exportsOfFile))
+  const reached = new Set(program.getRootFileNames().flatMap(exportsOfFile))
   const found: Array<UsedType> = []
   for (const symbol of reached) {
     if ((symbol.flags & followed) === 0) continue
@@ -89,7 +89,7 @@ beforeAll(() => {
   const entries = publicModules().map((file) => installed(file.replace(/^src(.*)\.ts$/, "dist$1.d.ts")))
   const api = new API({ cwd: folder })
   try {
-    types = api.updateSnapshot({ openProjects: [configure(entries)] }).getProjects().flatMap(usedTypes)
+    types = api.createSnapshot({ openProjects: [configure(entries)] }).getProjects().flatMap(usedTypes)
   } finally {
     api.close()
   }

@@ -23,7 +23,7 @@ const blocks = (language: string): ReadonlyArray<string> =>
 
 const blockWith = (words: string): string => blocks("sh").find((block) => block.includes(words)) ?? assert.fail(words)
 
-/** The path of a reader's terminal. npm adds the clone's own Node to that of the tests. */
+/** The path of a reader's terminal. npm adds the clone's programs to that of the tests. */
 const machinePath = (process.env["PATH"] ?? "").split(delimiter).filter((one) => !one.includes("node_modules"))
   .join(delimiter)
 
@@ -99,7 +99,7 @@ describe("the README", () => {
   })
 
   for (const leader of ["n1", "n2", "n3"]) {
-    it.live(`has a session that works with the machine's own Node if ${leader} leads`, () =>
+    it.live(`has a session that works if ${leader} leads`, () =>
       Effect.gen(function*() {
         const here = yield* clone
         const { child, output } = yield* dev(here)
@@ -127,7 +127,7 @@ describe("the README", () => {
       }), { tags: leader === "n2" ? "slow" : "long/tutorials" })
   }
 
-  it.live("has a tally that works with the machine's own Node, and stops its servers", () =>
+  it.live("has a tally that works, and stops its servers", () =>
     Effect.gen(function*() {
       const { run } = yield* clone
       assert.strictEqual(yield* run(`${blockWith("replica.ts")}wait`), "2\n5\n")

@@ -212,10 +212,4 @@ describe("the tree is tidy", () => {
     const all = { ...manifest["dependencies"], ...manifest["optionalDependencies"], ...manifest["devDependencies"] }
     assertNone(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map(([name]) => name))
   })
-
-  it("scripts run on the pinned Node", () => {
-    const manifest: Record<string, Record<string, unknown>> = JSON.parse(read("package.json"))
-    assert.strictEqual(process.versions.node, manifest["devDependencies"]?.["node"])
-    assert.strictEqual(manifest["allowScripts"]?.["node"], true)
-  })
 })

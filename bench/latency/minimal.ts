@@ -47,7 +47,7 @@ const follow = (path: string, onPort: (port: number) => void): void => {
   const persist = log(path)
   const server = createServer({ noDelay: true }, (socket) => {
     let data = Buffer.alloc(0)
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer<ArrayBuffer>) => {
       data = data.length === 0 ? chunk : Buffer.concat([data, chunk])
       while (data.length >= headBytes && data.length >= headBytes + data.readUInt32BE(0)) {
         const end = headBytes + data.readUInt32BE(0)

@@ -58,24 +58,28 @@ it.effect("a repeated bid counts once through a crash, and wins when the lot clo
   }).pipe(Effect.provide(Machine.serve([AuctionLive], (machines) => TestCluster.layer({ machines })))))
 
 it.effect("the rules hold under random faults", () =>
-  Simulation.check(AuctionLive, {
-    command: (draws) => ({
-      ...lamp,
-      _tag: draws.pick(["Open", "Bid", "Bid", "Bid", "Close"] as const),
-      user: draws.pick(["ada", "bob", "eve"]),
-      key: `key-${draws.between(1, 999)}`,
-      lot: draws.between(1, 20),
-      cents: draws.between(1, 999)
-    }),
-    invariant: {
-      "a price never falls, and stays once its lot has closed": ({ lots }, { before }) =>
-        [...before.lots].every(([id, old]) => {
-          const { cents } = Option.getOrThrow(SortedMap.get(lots, id))
-          return old.isClosed ? cents === old.cents : cents >= old.cents
-        }),
-      "the index has exactly the open lots": ({ ending, lots }) => {
-        const open = [...lots].map(([, lot]) => lot).filter(({ isClosed }) => !isClosed)
-        return open.length === SortedMap.size(ending) && open.every((lot) => SortedMap.has(ending, positionOf(lot)))
+  Simulation.check(
+    AuctionLive,
+    {
+      command: (draws) => ({
+        ...lamp,
+        _tag: draws.pick(["Open", "Bid", "Bid", "Bid", "Close"] as const),
+        user: draws.pick(["ada", "bob", "eve"]),
+        key: `key-${draws.between(1, 999)}`,
+        lot: draws.between(1, 20),
+        cents: draws.between(1, 999)
+      }),
+      invariant: {
+        "a price never falls, and stays once its lot has closed": ({ lots }, { before }) =>
+          [...before.lots].every(([id, old]) => {
+            const { cents } = Option.getOrThrow(SortedMap.get(lots, id))
+            return old.isClosed ? cents === old.cents : cents >= old.cents
+          }),
+        "the index has exactly the open lots": ({ ending, lots }) => {
+          const open = [...lots].map(([, lot]) => lot).filter(({ isClosed }) => !isClosed)
+          return open.length === SortedMap.size(ending) && open.every((lot) => SortedMap.has(ending, positionOf(lot)))
+        }
       }
-    }
-  }, { seeds: 2 }), 60_000)
+    },
+    { seeds: 2 }
+  ), 60_000)

@@ -16,20 +16,22 @@ const asUser = <A, E>(call: (account: string) => Effect.Effect<A, E>) =>
 const AccountsLive = HttpApiBuilder.group(Api, "accounts", (handlers) =>
   Effect.map(Wallet.client, (wallet) =>
     handlers
-      .handle("deposit", ({ headers, payload }) =>
-        asUser((account) => wallet.Deposit({ ...payload, account, key: headers["idempotency-key"] })))
-      .handle("withdraw", ({ headers, payload }) =>
-        asUser((account) =>
-          wallet.Withdraw({ ...payload, account, key: headers["idempotency-key"] })
-        ))
-      .handle("transfer", ({ headers, payload }) =>
-        asUser((account) =>
-          wallet.Transfer({ ...payload, account, key: headers["idempotency-key"] })
-        ))
-      .handle("balance", () =>
-        User.use((account) =>
-          wallet.Balance({ account })
-        ))))
+      .handle(
+        "deposit",
+        ({ headers, payload }) =>
+          asUser((account) => wallet.Deposit({ ...payload, account, key: headers["idempotency-key"] }))
+      )
+      .handle(
+        "withdraw",
+        ({ headers, payload }) =>
+          asUser((account) => wallet.Withdraw({ ...payload, account, key: headers["idempotency-key"] }))
+      )
+      .handle(
+        "transfer",
+        ({ headers, payload }) =>
+          asUser((account) => wallet.Transfer({ ...payload, account, key: headers["idempotency-key"] }))
+      )
+      .handle("balance", () => User.use((account) => wallet.Balance({ account })))))
 
 const RpcsLive = Rpcs.toLayer(Effect.map(Wallet.client, (wallet) =>
   Rpcs.of({

@@ -289,8 +289,10 @@ export const make = (promises: Promises): PromiseLocks => {
       work(
         { kind: "barrier", name },
         (store, others) =>
-          finishWithin(undefined, (requested) =>
-            unlessRequested(requested, on(store)(Barrier.wait(name, parties, others)))),
+          finishWithin(
+            undefined,
+            (requested) => unlessRequested(requested, on(store)(Barrier.wait(name, parties, others)))
+          ),
         options
       ),
     nextId: (name, options) => run(onlySignal((store) => on(store)(Counter.next(name)), "nextId"), options),

@@ -334,45 +334,46 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
  * Turns the program's handler `perform` into a function that runs one attempt at a job as an
  * effect. The signal `stopping` aborts when the worker stops.
  */
-const attempting = <A, B>(
-  { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
-  queue: string,
-  perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
-  stopping: AbortSignal
-) =>
-(
-  payload: A,
-  { defer, finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.DurableJob
-): Effect.Effect<B, unknown> =>
-  Effect.contextWith((context: Context.Context<never>) => {
-    const controller = new AbortController()
-    const running: RunningJob = {
-      ...job,
-      signal: controller.signal,
-      log: (...values) => report(context, job.log(format(...values))),
-      progress: (value) => report(context, job.progress(value))
-    }
-    const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
-    const ending = Effect.sync(() => {
-      const { isPostponed, suspension, wentOn } = steps()
-      if (suspension === undefined) {
-        return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
+const attempting =
+  <A, B>(
+    { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
+    queue: string,
+    perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
+    stopping: AbortSignal
+  ) =>
+  (
+    payload: A,
+    { defer, finish = () => {}, isLost, steps, untilEnded, ...job }: JobQueue.DurableJob
+  ): Effect.Effect<B, unknown> =>
+    Effect.contextWith((context: Context.Context<never>) => {
+      const controller = new AbortController()
+      const running: RunningJob = {
+        ...job,
+        signal: controller.signal,
+        log: (...values) => report(context, job.log(format(...values))),
+        progress: (value) => report(context, job.progress(value))
       }
-      // If `isPostponed`, the worker has given up this run because the store is full, and the job
-      // runs again later. Abort the steps that are still running, because the next run repeats
-      // them.
-      if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
-      return { afterwards: isPostponed ? Effect.void : wentOn }
-    })
-    const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
-    const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
-    const begin = (given: RunningJob, mayBeCut: () => boolean) => {
-      const attempt = { context, controller, locks, mayBeCut, readReason: (): unknown => given.signal.reason, steps }
-      return perform(payload, Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) }))
-    }
-    const work = () => locks.enter(() => noticingEnd(running, begin, finish))
-    return untilSettled(work, controller, ending)
-  }).pipe(unwatched)
+      const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
+      const ending = Effect.sync(() => {
+        const { isPostponed, suspension, wentOn } = steps()
+        if (suspension === undefined) {
+          return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
+        }
+        // If `isPostponed`, the worker has given up this run because the store is full, and the job
+        // runs again later. Abort the steps that are still running, because the next run repeats
+        // them.
+        if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
+        return { afterwards: isPostponed ? Effect.void : wentOn }
+      })
+      const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
+      const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
+      const begin = (given: RunningJob, mayBeCut: () => boolean) => {
+        const attempt = { context, controller, locks, mayBeCut, readReason: (): unknown => given.signal.reason, steps }
+        return perform(payload, Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) }))
+      }
+      const work = () => locks.enter(() => noticingEnd(running, begin, finish))
+      return untilSettled(work, controller, ending)
+    }).pipe(unwatched)
 
 /** Returns a function that makes queues. */
 export const make =

@@ -383,25 +383,26 @@ export const timeLimitReached = () => new DOMException("the work has reached its
  * `controller` and waits for the work to end, for as long as `isPatient` says. If it is
  * `{ afterwards }`, the work goes on undisturbed, and `afterwards` runs if the work ever ends.
  */
-const untilSettled = (abandoned: Effect.Effect<void>) =>
-<A>(
-  work: () => Promise<A> | A,
-  controller: AbortController,
-  ending: Effect.Effect<Ending | { readonly afterwards: Effect.Effect<void> }>
-): Effect.Effect<A, unknown> =>
-  Effect.withFiber(({ cache: { span } }) => {
-    const result = Promise.resolve().then(() => OpenTelemetry.activating(span, work))
-    const ended = Effect.promise(() => result.then(() => {}, () => {}))
-    const settled = Effect.callback<A, unknown>((resume) => {
-      result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
+const untilSettled =
+  (abandoned: Effect.Effect<void>) =>
+  <A>(
+    work: () => Promise<A> | A,
+    controller: AbortController,
+    ending: Effect.Effect<Ending | { readonly afterwards: Effect.Effect<void> }>
+  ): Effect.Effect<A, unknown> =>
+    Effect.withFiber(({ cache: { span } }) => {
+      const result = Promise.resolve().then(() => OpenTelemetry.activating(span, work))
+      const ended = Effect.promise(() => result.then(() => {}, () => {}))
+      const settled = Effect.callback<A, unknown>((resume) => {
+        result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
+      })
+      const abort = Effect.flatMap(ending, (how) => {
+        if ("afterwards" in how) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, how.afterwards)))
+        controller.abort(how.reason)
+        return Effect.raceFirst(ended, how.isPatient ? abandoned : Effect.sleep(releaseMsMax))
+      })
+      return Effect.onInterrupt(Effect.mapError(settled, passOn), () => abort)
     })
-    const abort = Effect.flatMap(ending, (how) => {
-      if ("afterwards" in how) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, how.afterwards)))
-      controller.abort(how.reason)
-      return Effect.raceFirst(ended, how.isPatient ? abandoned : Effect.sleep(releaseMsMax))
-    })
-    return Effect.onInterrupt(Effect.mapError(settled, passOn), () => abort)
-  })
 
 const untilClosed = async (working: Promise<void>): Promise<void> => {
   try {

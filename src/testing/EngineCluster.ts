@@ -12,8 +12,8 @@ import { SettingsError } from "../services/errors/RaftErrors.ts"
 import type { RaftClient } from "../services/RaftClient.ts"
 import type { StateMachine } from "../services/StateMachine.ts"
 import type { LayerOptions, Options } from "./cluster/ClusterOptions.ts"
-import * as ClusterAssembly from "./ClusterAssembly.ts"
 import type { TestCluster } from "./ClusterAssembly.ts"
+import * as ClusterAssembly from "./ClusterAssembly.ts"
 
 export { realWork, TestCluster, whileTimePasses } from "./ClusterAssembly.ts"
 

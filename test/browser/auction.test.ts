@@ -118,13 +118,15 @@ describeInBrowser("the auction in a browser", () => {
       })
 
       const race = { dollars: 0, isOver: false }
-      const bidding = yield* Effect.forkChild(Effect.forEach(bidders, ({ accepted, page }) =>
-        Effect.promise(async () => {
-          while (!race.isOver) {
-            const dollars = ++race.dollars
-            if (await bid(page, dollars)) accepted.push(dollars)
-          }
-        }), { concurrency: 2 }))
+      const bidding = yield* Effect.forkChild(
+        Effect.forEach(bidders, ({ accepted, page }) =>
+          Effect.promise(async () => {
+            while (!race.isOver) {
+              const dollars = ++race.dollars
+              if (await bid(page, dollars)) accepted.push(dollars)
+            }
+          }), { concurrency: 2 })
+      )
       const bothGoOn = Effect.suspend(() => {
         const { dollars } = race
         const hasGoneOn = until(() => bidders.every(({ accepted }) => (accepted.at(-1) ?? 0) > dollars))

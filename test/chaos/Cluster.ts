@@ -155,17 +155,20 @@ export class Cluster {
       const controlDir = join(options.root, "control", id)
       mkdirSync(controlDir, { recursive: true })
       mkdirSync(join(options.root, "logs"), { recursive: true })
-      return new Server({
-        id,
-        port: first + i,
-        dataDir: join(options.root, "data", id),
-        controlDir,
-        logFile: join(options.root, "logs", `${id}.log`),
-        main: options.main,
-        nodeOptions: options.nodeOptions,
-        // The compile cache halves the start time.
-        env: { FAULTY_DISK: controlDir, NODE_COMPILE_CACHE: join(tmpdir(), "titan-chaos-compiled") }
-      }, { line: options.onLine, end: options.onEnd })
+      return new Server(
+        {
+          id,
+          port: first + i,
+          dataDir: join(options.root, "data", id),
+          controlDir,
+          logFile: join(options.root, "logs", `${id}.log`),
+          main: options.main,
+          nodeOptions: options.nodeOptions,
+          // The compile cache halves the start time.
+          env: { FAULTY_DISK: controlDir, NODE_COMPILE_CACHE: join(tmpdir(), "titan-chaos-compiled") }
+        },
+        { line: options.onLine, end: options.onEnd }
+      )
     })
     const network = await Network.open(servers.map(({ id, settings: { port } }) => ({ id, port, host })))
     return new Cluster(options, network, servers, first + options.sizeMax)

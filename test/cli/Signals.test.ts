@@ -10,8 +10,8 @@ import * as SignalRelay from "../../src/cli/coordination/child/SignalRelay.ts"
 const passedOn = (isFirstOfSession: boolean) => {
   const source = `
     const { add } = await import(${
-    JSON.stringify(import.meta.resolve("../../src/cli/coordination/child/SignalRelay.ts"))
-  })
+      JSON.stringify(import.meta.resolve("../../src/cli/coordination/child/SignalRelay.ts"))
+    })
     const end = (name) => name === "SIGTERM" && process.exit()
     add({ isLeader: false, isEnding: false, receive: (name, isDelivered) => { if (!isDelivered) console.log(name); end(name) } })
     process.kill(process.pid, "SIGHUP")

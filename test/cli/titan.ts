@@ -14,7 +14,6 @@ import { program } from "../../src/cli/Titan.ts"
 
 const root = join(import.meta.dirname, "../..")
 export const mainPath = join(root, "dist/main.js")
-const node = join(root, "node_modules/.bin/node")
 
 export interface Ended {
   readonly code: number | null
@@ -54,7 +53,7 @@ export const start = (
 ): Effect.Effect<Running, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() => {
-      const child = spawn(options.node ?? node, [options.program ?? mainPath, ...args], {
+      const child = spawn(options.node ?? process.execPath, [options.program ?? mainPath, ...args], {
         cwd: options.cwd ?? tmpdir(),
         env: envOf(options),
         stdio: "pipe"

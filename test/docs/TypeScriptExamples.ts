@@ -67,9 +67,11 @@ export const blocksOf = (page: string, source: string): ReadonlyArray<Block> => 
         blocks.push({ page, line: open.line, words: open.words.slice(1), text: open.lines.join("\n") })
       }
       open = undefined
-    } else {open.lines.push(
+    } else {
+      open.lines.push(
         line.startsWith(open.margin) ? line.slice(open.margin.length) : line.replace(/^\s*\*? ?/, "")
-      )}
+      )
+    }
   })
   return blocks
 }
@@ -208,6 +210,7 @@ export const prepare = (examples: ReadonlyArray<Example>): void => {
       noUnusedParameters: false,
       // Like programs of users, the examples get the types of the build.
       customConditions: [],
+      paths: {},
       tsBuildInfoFile: "examples.tsbuildinfo"
     },
     include: ["**/*.ts"]

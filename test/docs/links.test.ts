@@ -91,7 +91,7 @@ describe("the manual", () => {
   const pagesWith = (pattern: RegExp): ReadonlyArray<string> => manual.filter((page) => pattern.test(read(page)))
 
   it("has the required versions only on its first page", () => {
-    assert.deepStrictEqual(pagesWith(/Node 22\.\d|Node 24 from|effect@\d/), ["docs/quickstart.md"])
+    assert.deepStrictEqual(pagesWith(/Node 26\.\d|effect@\d/), ["docs/quickstart.md"])
   })
 
   it("has the numbers of feature levels only on the page about upgrades", () => {

@@ -116,10 +116,10 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
     cluster.heal()
     cluster.run(1000)
     assert.strictEqual(countOf(cluster, "SendSnapshot"), 1)
-    assert.deepEqual([cluster.state("n1").log.prev, cluster.state("n1").snapshot.last], [
-      { term: 2, index: 4 },
-      { term: 2, index: 4 }
-    ])
+    assert.deepEqual(
+      [cluster.state("n1").log.prev, cluster.state("n1").snapshot.last],
+      [{ term: 2, index: 4 }, { term: 2, index: 4 }]
+    )
     assert.deepEqual(cluster.ids.map((id) => cluster.state(id).commitIndex), [4, 4, 4])
   })
 

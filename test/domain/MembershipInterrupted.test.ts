@@ -121,10 +121,10 @@ describe("thesis §4.2: servers that come and go", () => {
     cluster.propose(leader, "a")
     cluster.run(200)
     assert.deepEqual(configurationOf(cluster, leader).learners, ["n1"])
-    assert.deepEqual([cluster.state("n1").role._tag, cluster.server("n1").appliedIndex], [
-      "Follower",
-      cluster.server(leader).appliedIndex
-    ])
+    assert.deepEqual(
+      [cluster.state("n1").role._tag, cluster.server("n1").appliedIndex],
+      ["Follower", cluster.server(leader).appliedIndex]
+    )
   })
 
   it("an unknown server cannot become a voter at once: it would delay every commit that needs it (rule M5)", () => {

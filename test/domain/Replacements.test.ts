@@ -161,11 +161,14 @@ describe("a leader that keeps the number of voters", () => {
     const { term } = cluster.state("n1")
     cluster.restart("n3")
     cluster.run(3 * replaceAfterMs)
-    assert.deepEqual([cluster.leaders(), cluster.state("n1").term, votersOf(cluster)], [["n1"], term, [
-      "n1",
-      "n2",
-      "n4"
-    ]])
+    assert.deepEqual(
+      [cluster.leaders(), cluster.state("n1").term, votersOf(cluster)],
+      [["n1"], term, [
+        "n1",
+        "n2",
+        "n4"
+      ]]
+    )
   })
 })
 

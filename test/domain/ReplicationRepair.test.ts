@@ -80,10 +80,12 @@ describe("rule L8, §5.3: at most one rejection per conflicting term, whatever t
       [...repeat(1, 5000), ...terms(2, 11, 500)],
       10
     ],
-    ["ten terms of the leader's own", [...repeat(1, 5000), ...terms(3, 12, 500)], [
-      ...repeat(1, 5000),
-      ...repeat(2, 5000)
-    ], 1],
+    [
+      "ten terms of the leader's own",
+      [...repeat(1, 5000), ...terms(3, 12, 500)],
+      [...repeat(1, 5000), ...repeat(2, 5000)],
+      1
+    ],
     [
       "terms that alternate",
       [1, ...Array.from({ length: 100 }, (_, i) => repeat(2 * i + 3, 100)).flat()],
@@ -92,10 +94,12 @@ describe("rule L8, §5.3: at most one rejection per conflicting term, whatever t
     ],
     ["a follower that is longer", [...repeat(1, 100), ...repeat(3, 100)], [...repeat(1, 100), ...repeat(2, 9900)], 1],
     ["a follower that is shorter", [...repeat(1, 100), ...repeat(3, 9900)], repeat(1, 50), 1],
-    ["a follower that is shorter and diverged", [...repeat(1, 100), ...repeat(3, 9900)], [
-      ...repeat(1, 50),
-      ...repeat(2, 200)
-    ], 2],
+    [
+      "a follower that is shorter and diverged",
+      [...repeat(1, 100), ...repeat(3, 9900)],
+      [...repeat(1, 50), ...repeat(2, 200)],
+      2
+    ],
     ["an empty follower", repeat(1, 10_000), [], 1],
     [
       "a term that both hold, to different lengths",

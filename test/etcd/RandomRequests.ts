@@ -72,10 +72,13 @@ export class RandomRequests {
 
   #keys(): { readonly key: string; readonly range_end?: string } {
     const key = this.#pick(keys)
-    return this.#pick([{ key }, { key }, { key, range_end: this.#pick(keys) }, { key, range_end: end }, {
-      key: end,
-      range_end: end
-    }])
+    return this.#pick([
+      { key },
+      { key },
+      { key, range_end: this.#pick(keys) },
+      { key, range_end: end },
+      { key: end, range_end: end }
+    ])
   }
 
   #recent(): Revision {

@@ -128,10 +128,11 @@ const pairOf = (etcd: Side, titan: Side) => {
       const nth = yield* mark(request)
       const expected = yield* readers[0](nth)
       const actual = yield* readers[1](nth)
-      assert.deepStrictEqual({ ...actual, events: comparable(actual.events, actual.events) }, {
-        ...expected,
-        events: comparable(expected.events, actual.events)
-      }, `watch ${etcd.encode(request)}`)
+      assert.deepStrictEqual(
+        { ...actual, events: comparable(actual.events, actual.events) },
+        { ...expected, events: comparable(expected.events, actual.events) },
+        `watch ${etcd.encode(request)}`
+      )
     }
   })
   /** Returns the last event of each key in one change. */

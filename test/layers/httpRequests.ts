@@ -52,13 +52,13 @@ export const send = (
 export const listen = (server: Http.Server) =>
   Effect.acquireRelease(
     Effect.callback<string>((resume) => {
-      server.listen(0, "127.0.0.1", () =>
-        resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)))
-    }),
-    () =>
-      Effect.sync(() =>
-        server.close().closeAllConnections()
+      server.listen(
+        0,
+        "127.0.0.1",
+        () => resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
       )
+    }),
+    () => Effect.sync(() => server.close().closeAllConnections())
   )
 
 export const json = (reply: Reply): unknown => JSON.parse(reply.body.toString())

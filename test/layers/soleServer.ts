@@ -63,8 +63,11 @@ export const clientOf = (server: () => Server | undefined) =>
 export const recover = (directory: string) =>
   Effect.scoped(Effect.gen(function*() {
     const three = { _tag: "Configuration", configuration: ofVoters(["n1", "n2", "n3"]) } as const
-    yield* session(storageOf(directory), (storage, { entries, hardState: { term }, prev }) =>
-      storage.persist(writeOf([{ term, index: (entries.at(-1) ?? prev).index + 1, payload: three }])))
+    yield* session(
+      storageOf(directory),
+      (storage, { entries, hardState: { term }, prev }) =>
+        storage.persist(writeOf([{ term, index: (entries.at(-1) ?? prev).index + 1, payload: three }]))
+    )
     const found = yield* LostQuorum.examine(directory)
     return found._tag === "Member" ? yield* LostQuorum.recover(found, { segmentBytes }) : assert.fail(found._tag)
   }))

@@ -78,13 +78,16 @@ describe.each(Recipes.all)("the recipe for $name", (recipe) => {
       assert.strictEqual(environment["TITAN_ID"], id)
       assert.strictEqual(environment["TITAN_PEERS"], servers.map((one) => `${one.id}=https://${one.host}:7100`).join())
       assert.match(environment["TITAN_DATA_DIR"] ?? "", new RegExp(`^${volume}(/|$)`))
-      assert.sameDeepMembers([...files], [
-        [environment["TITAN_TLS_CA"], "certs/ca.crt"],
-        [environment["TITAN_TLS_CERT"], `certs/${id}.crt`],
-        [environment["TITAN_TLS_KEY"], `certs/${id}.key`],
-        [environment["TITAN_TOKENS"], "tokens"],
-        [environment["TITAN_TOKEN_FILE"], "auction.token"]
-      ])
+      assert.sameDeepMembers(
+        [...files],
+        [
+          [environment["TITAN_TLS_CA"], "certs/ca.crt"],
+          [environment["TITAN_TLS_CERT"], `certs/${id}.crt`],
+          [environment["TITAN_TLS_KEY"], `certs/${id}.key`],
+          [environment["TITAN_TOKENS"], "tokens"],
+          [environment["TITAN_TOKEN_FILE"], "auction.token"]
+        ]
+      )
     }
   })
 
@@ -97,13 +100,14 @@ describe.each(Recipes.all)("the recipe for $name", (recipe) => {
       const [app, nextApp] = yield* Effect.all([RecipeServers.buildImage, secondImage])
       const cluster = yield* RecipeServers.make(recipe, app)
       const ready = Effect.forEach(servers, (one) => cluster.probe(one, container.readinessProbe.httpGet.path))
-      const isHealthy = Effect.isSuccess(Effect.tryPromise(() =>
-        promisify(execFile)(process.execPath, ["--eval", image.healthCheck], { env: cluster.environmentOf(second) })
-      ))
+      const isHealthy = Effect.isSuccess(
+        Effect.tryPromise(() =>
+          promisify(execFile)(process.execPath, ["--eval", image.healthCheck], { env: cluster.environmentOf(second) })
+        )
+      )
       const status = (expected: RegExp) =>
         Effect.repeat(cluster.operate(`${titan} status`), {
-          until: (text) =>
-            expected.test(text)
+          until: (text) => expected.test(text)
         })
 
       for (const { host, id } of servers) {

@@ -10,7 +10,8 @@ import { readdirSync } from "node:fs"
 import { join } from "node:path"
 import * as BackupFile from "../../src/layers/storage/backups/BackupFile.ts"
 import * as Titan from "../cli/titan.ts"
-import { processOf, type Version } from "./releases.ts"
+import * as Tools from "../tools/Tools.ts"
+import { current, processOf, type Version } from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 export const isReady = /follows a leader|leads the cluster/
@@ -98,7 +99,7 @@ export const make = Effect.fnUntraced(
         "0",
         ...peers,
         ...flags
-      ], processOf(version))
+      ], { ...processOf(version), node: version === current ? process.execPath : Tools.pathOf("Node 24") })
     const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
     const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
       Effect.suspend(() => {

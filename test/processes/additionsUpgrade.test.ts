@@ -48,7 +48,7 @@ const startCluster = Effect.fnUntraced(function*(file: string) {
   return { deploy, lead, servers, urls }
 })
 
-describeWith(["the git history"], "a deployment that adds a command and a field without levels", () => {
+describeWith(["the git history", "Node 24"], "a deployment that adds a command and a field without levels", () => {
   it.live(
     "applies or refuses each call of both releases' clients, and leaves equal states",
     () =>
@@ -96,7 +96,7 @@ describeWith(["the git history"], "a deployment that adds a command and a field 
   )
 })
 
-describeWith(["the git history"], "a deployment that adds idempotency keys and a consumer", () => {
+describeWith(["the git history", "Node 24"], "a deployment that adds idempotency keys and a consumer", () => {
   it.live(
     "refuses keys and lets the consumer wait, until the last server of 0.5.0 is upgraded",
     () =>

@@ -83,8 +83,10 @@ describe("real servers", () => {
       assert.match(stdout, /n3 differs from the majority in the state machine seats at index \d+: to repair/)
 
       yield* titan("snapshot", "take", ...endpoints)
-      const ownReads = Effect.map(statusOf(`${urls[2]}`), ({ machines }) =>
-        /"reads":\d+/.exec(JSON.stringify(machines))?.[0])
+      const ownReads = Effect.map(
+        statusOf(`${urls[2]}`),
+        ({ machines }) => /"reads":\d+/.exec(JSON.stringify(machines))?.[0]
+      )
       const before = yield* ownReads
       assert.isDefined(before)
       assert.deepEqual(yield* select, { one: 1 })

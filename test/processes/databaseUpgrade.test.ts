@@ -26,10 +26,10 @@ const start = Effect.fnUntraced(function*(megabytes = 0) {
   yield* build(withStatements)
   const migrations = yield* temporaryDirectory
   writeFileSync(join(migrations, "1.sql"), "create table stock (item)")
-  const cluster = yield* VersionedCluster.make([withStatements, withStatements, withStatements], [
-    "--database",
-    `shop=${migrations}`
-  ])
+  const cluster = yield* VersionedCluster.make(
+    [withStatements, withStatements, withStatements],
+    ["--database", `shop=${migrations}`]
+  )
   yield* VersionedCluster.reachLevel(cluster.urls, withStatements.level)
   const shop = yield* MixedShop.make(cluster.urls)
   const revision = yield* shop.create(megabytes)
@@ -57,7 +57,7 @@ const tryWrites = Effect.fnUntraced(function*(url: string, versions: ReadonlyArr
   return [`${response.status} ${yield* Effect.promise(() => response.text())}`, ...commands.map(({ stderr }) => stderr)]
 })
 
-describeWith(["the git history"], "a database of the release of level 3", () => {
+describeWith(["the git history", "Node 24"], "a database of the release of level 3", () => {
   it.live(
     "keeps its rows, jobs and watches through a rolling upgrade, which can be undone",
     () =>

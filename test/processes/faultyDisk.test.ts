@@ -152,12 +152,13 @@ describe("a power loss after kill -9", () => {
     () =>
       Effect.scoped(Effect.gen(function*() {
         const root = yield* temporaryDirectory
-        yield* runScript(root, [...begin, ...durable("a", "A"), ...durable("b", "B"), ["write", "a", 0, "x"], [
-          "write",
-          "b",
-          0,
-          "x"
-        ]])
+        yield* runScript(root, [
+          ...begin,
+          ...durable("a", "A"),
+          ...durable("b", "B"),
+          ["write", "a", 0, "x"],
+          ["write", "b", 0, "x"]
+        ])
         yield* runScript(root, [["write", "a", 1, "y"], ["sync", "b"]])
         assert.deepStrictEqual(losePower(join(root, "control")), { writes: 2, names: 0 })
         assert.deepStrictEqual(filesOf(join(root, "data")), { a: "A", b: "x" })
@@ -236,12 +237,12 @@ describe("a disk with injected faults", () => {
       Effect.scoped(Effect.gen(function*() {
         const root = yield* temporaryDirectory
         yield* runScript(root, [...begin, ...durable("a", "0123456789")])
-        const steps: ReadonlyArray<Step> = [["create", "b"], ["mkdir", "c"], ["write", "a", 8, "4444"], [
-          "write",
-          "a",
-          10,
-          "4444"
-        ]]
+        const steps: ReadonlyArray<Step> = [
+          ["create", "b"],
+          ["mkdir", "c"],
+          ["write", "a", 8, "4444"],
+          ["write", "a", 10, "4444"]
+        ]
         assert.deepStrictEqual(yield* runScript(root, steps, { full: true }), ["ENOSPC", "ENOSPC", "2", "ENOSPC"])
         assert.deepStrictEqual(yield* runScript(root, steps, { shortWrites: true }), ["ok", "ok", "2", "2"])
       })),

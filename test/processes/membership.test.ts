@@ -80,8 +80,10 @@ const print = (what: string, { acknowledged, longestGapMs, retried }: Writers.Wr
 const remove = (cluster: LocalCluster.LocalCluster, id: string) =>
   cluster.leader.pipe(
     Effect.flatMap(({ url }) => json<object>(`${url}/v1/members/${id}`, "DELETE")),
-    Effect.filterOrFail(({ status }) => status === 200, ({ body }) =>
-      new LocalCluster.NotReady({ message: JSON.stringify(body) })),
+    Effect.filterOrFail(
+      ({ status }) => status === 200,
+      ({ body }) => new LocalCluster.NotReady({ message: JSON.stringify(body) })
+    ),
     Effect.retry({ schedule: Schedule.spaced(100), times: 50 })
   )
 

@@ -26,11 +26,13 @@ const untilDropped = <E>(
 ) =>
   Effect.raceFirst(
     Effect.raceAll([0, 1, 2].map((i) => Effect.as(printed(i, /dropped a message that is too large/), i))),
-    Effect.map(Effect.replicateEffect(update, 4), (ends) =>
-      assert.fail(`no message was dropped: ${JSON.stringify(ends)}`))
+    Effect.map(
+      Effect.replicateEffect(update, 4),
+      (ends) => assert.fail(`no message was dropped: ${JSON.stringify(ends)}`)
+    )
   )
 
-describeWith(["the git history"], "a cluster with an oversized entry", () => {
+describeWith(["the git history", "Node 24"], "a cluster with an oversized entry", () => {
   for (const protocol of ["frames", "rpc"]) {
     it.live(`replicates it over ${protocol} after an upgrade`, () =>
       Effect.gen(function*() {

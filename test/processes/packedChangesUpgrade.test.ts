@@ -12,7 +12,7 @@ import * as VersionedCluster from "./VersionedCluster.ts"
 
 const release = releases.find(({ level }) => level === 4) ?? assert.fail()
 
-describeWith(["the git history"], "a database of level 4", () => {
+describeWith(["the git history", "Node 24"], "a database of level 4", () => {
   it.live("has the same changes on every server during and after an upgrade", () =>
     Effect.gen(function*() {
       yield* build(release)

@@ -146,7 +146,7 @@ const storeJobs = async (old: TitanClient, titan: TitanClient) => {
   }
 }
 
-describeWith(["the git history"], "job queues in a rolling upgrade", () => {
+describeWith(["the git history", "Node 24"], "job queues in a rolling upgrade", () => {
   for (const release of withQueues) {
     it.live(
       `from ${release.name} keep their jobs, run each once, and wake the workers of all versions`,

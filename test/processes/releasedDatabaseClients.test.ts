@@ -78,10 +78,10 @@ describeWith(["the git history"], "a client of the release of level 3", () => {
         throw new Error("changed my mind")
       })
       assert.include(await failureOf(refused), { message: "changed my mind" })
-      assert.deepStrictEqual([await shop.get("select count(*) as n from t"), (await queue.counts()).waiting], [
-        { n: 3 },
-        3
-      ])
+      assert.deepStrictEqual(
+        [await shop.get("select count(*) as n from t"), (await queue.counts()).waiting],
+        [{ n: 3 }, 3]
+      )
     }), timeout)
 
   it.live("works with its dialect for Kysely", () =>

@@ -8,7 +8,7 @@ import { MixedClients } from "./mixedClients.ts"
 import { build, current, latest, releases } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
-describeWith(["the git history"], "a rolling upgrade", () => {
+describeWith(["the git history", "Node 24"], "a rolling upgrade", () => {
   for (const release of releases) {
     it.live(
       `from ${release.name} can be undone, fails no request, loses no write, and leaves equal servers`,

@@ -127,10 +127,11 @@ describe("three processes with TLS and tokens", () => {
       yield* store.put("k", "v")
       for (const url of cluster.urls) {
         const { servers } = yield* firstView(url)
-        assert.deepStrictEqual(servers.map(({ id, problem }) => [id, problem]), [["n1", null], ["n2", null], [
-          "n3",
-          null
-        ]])
+        assert.deepStrictEqual(servers.map(({ id, problem }) => [id, problem]), [
+          ["n1", null],
+          ["n2", null],
+          ["n3", null]
+        ])
         const read = yield* request(`${url}/ui/v1/kv/k`, bearer(tokens.reader.token))
         assert.deepStrictEqual([read.status, read.text], [200, "v"])
         assert.strictEqual((yield* request(`${url}/ui/cluster`)).status, 401)

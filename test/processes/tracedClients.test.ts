@@ -17,7 +17,7 @@ import { describeWith } from "../tools/describeWith.ts"
 import { build, programOf, releases } from "./releases.ts"
 import { isReady } from "./VersionedCluster.ts"
 
-describeWith(["the git history"], "a client with a tracer", () => {
+describeWith(["the git history", "Node 24"], "a client with a tracer", () => {
   for (const release of releases) {
     it.live(`writes and reads on a server of ${release.name}`, () =>
       Effect.gen(function*() {

@@ -106,7 +106,7 @@ const assertComplete = Effect.fnUntraced(function*(
   assert.isAbove(delivered.length, 10)
 })
 
-describeWith(["the git history"], "three servers that are upgraded one by one", () => {
+describeWith(["the git history", "Node 24"], "three servers that are upgraded one by one", () => {
   it.live(
     "keep every write, and then serve the watches that were opened meanwhile",
     () =>
@@ -175,7 +175,7 @@ const openSession = (url: string) =>
     return String((JSON.parse(await response.text()) as { readonly session: unknown }).session)
   })
 
-describeWith(["the git history"], "the data directory and the backup of the first release", () => {
+describeWith(["the git history", "Node 24"], "the data directory and the backup of the first release", () => {
   it.live("keep all keys and sessions, and then belong to this version", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory

@@ -52,7 +52,7 @@ describe("servers with two versions of the peer protocol", () => {
     })), { tags: "long/upgrades", timeout: 60_000 })
 })
 
-describeWith(["the git history"], "servers that number a new cluster from the clock and from 1", () => {
+describeWith(["the git history", "Node 24"], "servers that number a new cluster from the clock and from 1", () => {
   it.live(
     "form one cluster, and lose nothing when its first leader is killed",
     () =>

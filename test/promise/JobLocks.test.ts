@@ -28,10 +28,10 @@ describe("a job that holds a lock", () => {
       assert.include(job?.error, "can't begin a step or a wait while it holds a lock")
     }
     assert.deepStrictEqual([seen, (await titan.lockStatus("account")).holders], [[], []])
-    assert.deepStrictEqual([await titan.leader("boss"), (await titan.semaphoreStatus("seats")).holders], [
-      undefined,
-      []
-    ])
+    assert.deepStrictEqual(
+      [await titan.leader("boss"), (await titan.semaphoreStatus("seats")).holders],
+      [undefined, []]
+    )
   })
 
   it("can begin steps beside the lock, around it and after it", async () => {
@@ -48,11 +48,14 @@ describe("a job that holds a lock", () => {
     })
     await jobs.add(1, { id: "a", attempts: 1 })
     await advance("1 minute")
-    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", [
-      "beside lock",
-      "beside acquire",
-      "inside"
-    ]])
+    assert.deepStrictEqual(
+      [(await jobs.get("a"))?.state, seen],
+      ["completed", [
+        "beside lock",
+        "beside acquire",
+        "inside"
+      ]]
+    )
   })
 
   type Locking = (titan: Titan, wait: () => Promise<void>) => Promise<unknown>

@@ -142,10 +142,10 @@ describe("a job that waits", () => {
   it("gets the first message of a name, whenever that comes, or none after its timeout", async () => {
     const { advance, jobs, seen } = await start()
     await jobs.addMany(["early", "later", "never"].map((id) => ({ id, payload: id, keep: "30 days" })))
-    assert.deepStrictEqual([await jobs.send("early", "shipped", 1), await jobs.send("early", "shipped", 9)], [
-      true,
-      false
-    ])
+    assert.deepStrictEqual(
+      [await jobs.send("early", "shipped", 1), await jobs.send("early", "shipped", 9)],
+      [true, false]
+    )
     void jobs.work(async (id, job) => {
       const parcel = await job.waitFor("shipped", { timeout: "14 days" })
       await job.step("note", () => seen.push([id, parcel]))

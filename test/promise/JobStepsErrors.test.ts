@@ -214,11 +214,14 @@ describe("a step with attempts", () => {
     await jobs.add(1, { id: "a" })
     await advance("179 minutes")
     const { attempts, state, steps = [] } = await jobs.get("a") ?? {}
-    assert.deepStrictEqual([state, attempts, steps.map((one) => one.state)], ["delayed", 0, [
-      "failed",
-      "failed",
-      "waiting"
-    ]])
+    assert.deepStrictEqual(
+      [state, attempts, steps.map((one) => one.state)],
+      ["delayed", 0, [
+        "failed",
+        "failed",
+        "waiting"
+      ]]
+    )
     await advance("2 minutes")
     assert.include(await failure(jobs.result("a")), "in step \"card\" after 1 attempt: Error: try 3")
     await jobs.retry("a")

@@ -211,10 +211,10 @@ describe("a step of a workflow", () => {
       )
       await jobs.add(1, { id: "a", attempts: 3, backoff })
       await advance(1.5 * backoff)
-      assert.deepStrictEqual([seen.length, (await jobs.get("a"))?.state], [
-        2,
-        backoff === 10_000 ? "running" : "delayed"
-      ])
+      assert.deepStrictEqual(
+        [seen.length, (await jobs.get("a"))?.state],
+        [2, backoff === 10_000 ? "running" : "delayed"]
+      )
       await advance(backoff)
       assert.include(await failure(jobs.result("a")), "in step \"card\" after 1 attempt")
       assert.deepStrictEqual(seen, ["card", "card", "card", "thaw"])

@@ -93,16 +93,17 @@ describe("locks of titan-raft/promise", () => {
         assert.isUndefined(leader)
         break
       }
-      const inUse = await one.semaphore("api", { permits: 2 }, () =>
-        other.semaphore("api", { permits: 2 }, async () =>
-          (await one.semaphoreStatus("api")).holders.length))
+      const inUse = await one.semaphore(
+        "api",
+        { permits: 2 },
+        () => other.semaphore("api", { permits: 2 }, async () => (await one.semaphoreStatus("api")).holders.length)
+      )
       assert.strictEqual(inUse, 2)
       await Promise.all([one.barrier("start", 2), other.barrier("start", 2)])
       assert.strictEqual(await one.nextId("rows"), 1)
       assert.deepStrictEqual(await other.nextIds("rows", 10), { first: 2, last: 11 })
       assert.strictEqual(
-        await one.readLock("a", () =>
-          other.readLock("a", () => 3)),
+        await one.readLock("a", () => other.readLock("a", () => 3)),
         3
       )
       const error = await one.lock("", () => 1).catch((error: unknown) => error)

@@ -97,10 +97,10 @@ describe("a failed child", () => {
     })
     return { ...all, failing }
   }
-  const children = [{ payload: "middle", id: "middle", children: [{ payload: "bad", id: "bad" }] }, {
-    payload: "late",
-    delay: 9000
-  }]
+  const children = [
+    { payload: "middle", id: "middle", children: [{ payload: "bad", id: "bad" }] },
+    { payload: "late", delay: 9000 }
+  ]
 
   it("fails the jobs above it, which go on after their retry", async () => {
     const { advance, failing, jobs } = await startFlows()

@@ -40,9 +40,12 @@ it("a plain machine has timers, events and watches, except in commands that fail
   for await (const count of answers) if (count === 3) break
   const { answer, position } = await machine.readWithPosition()
   await machine.propose("ring")
-  assert.deepStrictEqual([answer, (await machine.events({ after: position }).next()).value?.events], [3, [{
-    count: 3
-  }]])
+  assert.deepStrictEqual(
+    [answer, (await machine.events({ after: position }).next()).value?.events],
+    [3, [{
+      count: 3
+    }]]
+  )
   await expect(machine.watch(undefined, { after: 3 } as never).next()).rejects.toThrow("after")
 })
 

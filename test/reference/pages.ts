@@ -227,8 +227,8 @@ const told = ({ help: { flags }, path }: Described, serve: HelpDoc | undefined):
   const isOfServe = (flag: FlagDoc) =>
     path[0] !== "serve" &&
     serve?.flags.some(({ description, name }) =>
-        name === flag.name && Option.getOrUndefined(description) === Option.getOrUndefined(flag.description)
-      ) === true
+      name === flag.name && Option.getOrUndefined(description) === Option.getOrUndefined(flag.description)
+    ) === true
   const same = flags.filter(isOfServe).map(({ name }) => code(`--${name}`))
   return {
     own: flags.filter((flag) => !isOfServe(flag)),
@@ -363,11 +363,11 @@ ${heading}
 ${generated}
 
 ${
-    table(
-      ["error", "HTTP status", "exit code", "gRPC code and text on the etcd port"],
-      Object.entries(ErrorTable.rows).map(errorRow)
-    )
-  }
+  table(
+    ["error", "HTTP status", "exit code", "gRPC code and text on the etcd port"],
+    Object.entries(ErrorTable.rows).map(errorRow)
+  )
+}
 
 Other errors have the status 500. An error without a counterpart in etcd keeps its text there, with the code 3, or 14 during an upgrade. A put that keeps the value or the lease of a missing key answers 412 \`PreconditionFailed\` instead of \`KeyNotFound\`.
 `

@@ -14,7 +14,7 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags
-} from "typescript/unstable/sync"
+} from "typescript/sync"
 
 /** "in": the program makes the value, and Titan takes it. "out": the other way round. */
 type Flow = "in" | "out"

@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
-import { API, type Project, type Symbol } from "typescript/unstable/sync"
+import { API, type Project, type Symbol } from "typescript/sync"
 import { TypeChanges } from "./TypeChanges.ts"
 
 const root = resolve(import.meta.dirname, "../..")
@@ -45,7 +45,7 @@ export const compareTypes = (
   writeFileSync(config, JSON.stringify({ extends: join(root, "tsconfig.json"), compilerOptions, files, include: [] }))
   const api = new API({ cwd })
   try {
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config)
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)
     if (project === undefined) throw new Error(`the compiler has not opened ${config}`)
     const changes = new TypeChanges(project.checker, madeByTitan)
     for (const [name, file] of old) {

@@ -29,20 +29,21 @@ describe("a replay with upgrade", { tags: "slow" }, () => {
       })
       const both = { Emit: handlers.Emit, Total: handlers.Total }
       const LooseLive = Loose.implement(counting)(both)
-      const archive = yield* inCluster({ machines: { till: LooseLive } }, ({ archive, cluster }) =>
-        Effect.gen(function*() {
-          const till = yield* clientOf(Loose, cluster.client)
-          for (const events of [["a"], ["b", "c"]]) {
-            yield* till.Emit({ events })
-          }
-          return yield* Effect.as(uploaded, archive)
-        }))
+      const archive = yield* inCluster(
+        { machines: { till: LooseLive } },
+        ({ archive, cluster }) =>
+          Effect.gen(function*() {
+            const till = yield* clientOf(Loose, cluster.client)
+            for (const events of [["a"], ["b", "c"]]) {
+              yield* till.Emit({ events })
+            }
+            return yield* Effect.as(uploaded, archive)
+          })
+      )
       const upgraded = Machine.upgrade(LooseLive, Tight.implement(counting)(both), {})
       const steps = yield* all(replay(upgraded, { archive, upgrade: true }))
       assert.deepStrictEqual(
-        steps.map(({ isChanged }) =>
-          isChanged
-        ),
+        steps.map(({ isChanged }) => isChanged),
         [false, true]
       )
       assert.deepInclude((yield* all(replay(upgraded, { archive })))[1], { events: ["b", "c"] })
@@ -50,14 +51,17 @@ describe("a replay with upgrade", { tags: "slow" }, () => {
 
   it.effect("compares events after their conversion", () =>
     Effect.gen(function*() {
-      const archive = yield* inCluster({ machines: { till: TillLive } }, ({ archive, cluster }) =>
-        Effect.gen(function*() {
-          const till = yield* clientOf(Till, cluster.client)
-          for (const events of [["a"], ["b"], [], ["c", "d"]]) {
-            yield* till.Emit({ events })
-          }
-          return yield* Effect.as(uploaded, archive)
-        }))
+      const archive = yield* inCluster(
+        { machines: { till: TillLive } },
+        ({ archive, cluster }) =>
+          Effect.gen(function*() {
+            const till = yield* clientOf(Till, cluster.client)
+            for (const events of [["a"], ["b"], [], ["c", "d"]]) {
+              yield* till.Emit({ events })
+            }
+            return yield* Effect.as(uploaded, archive)
+          })
+      )
       const Next = Machine.make("till", {
         ...ofTill,
         event: Schema.Struct({ text: Schema.String }),
@@ -66,17 +70,14 @@ describe("a replay with upgrade", { tags: "slow" }, () => {
       })
       const NextLive = Next.implement(counting)({
         ...handlers,
-        Pay: (state) =>
-          Result.succeed({ state, result: 0 }),
+        Pay: (state) => Result.succeed({ state, result: 0 }),
         Emit: (state, { events }) =>
           Result.succeed({ state, events: events.slice(0, 1).map((one) => ({ text: one.replace("b", "B") })) })
       })
       const upgraded = Machine.upgrade(TillLive, NextLive, { event: (text) => ({ text }) })
       const steps = yield* all(replay(upgraded, { archive, upgrade: true }))
       assert.deepStrictEqual(
-        steps.map(({ isChanged }) =>
-          isChanged
-        ),
+        steps.map(({ isChanged }) => isChanged),
         [false, true, false, true]
       )
       assert.deepInclude(steps[1], { events: [{ text: "B" }], recordedEvents: ["b"] })

@@ -88,13 +88,13 @@ describe("a server in a program", () => {
         const write = (key: string) => (one: typeof all[number]) =>
           Context.get(one.services, KeyValueClient).put(key, "x")
         const leaders = (some: typeof all) =>
-          Effect.forEach(some, ({ services }) =>
-            Effect.map(Context.get(services, RaftNode).status, ({ id, role }) =>
-              role === "Leader" ? id : undefined))
+          Effect.forEach(
+            some,
+            ({ services }) =>
+              Effect.map(Context.get(services, RaftNode).status, ({ id, role }) => role === "Leader" ? id : undefined)
+          )
         yield* Effect.forEach(all, write("a"))
-        const leader = (yield* leaders(all)).findIndex((id) =>
-          id !== undefined
-        )
+        const leader = (yield* leaders(all)).findIndex((id) => id !== undefined)
         yield* all[leader]?.stop ?? Effect.die("nobody leads")
         const others = all.filter((_, i) => i !== leader)
         assert.isTrue((yield* leaders(others)).some((id) => id !== undefined), "the leader hands over before it stops")
@@ -125,11 +125,12 @@ describe("a server in a program", () => {
       yield* Context.get(first.services, KeyValueClient).put("a", "x")
       const second = yield* start(Server.layer({ ...two, peers: { n2: urlOf(two) }, join: [urlOf(one)] }))
       assert.strictEqual(textOf(yield* Context.get(second.services, KeyValueClient).get("a")), "x")
-      const members = Effect.map(Context.get(first.services, RaftNode).status, ({ configuration }) =>
-        configuration.voters)
+      const members = Effect.map(
+        Context.get(first.services, RaftNode).status,
+        ({ configuration }) => configuration.voters
+      )
       yield* Effect.repeat(members, {
-        until: (voters) =>
-          voters.length === 2,
+        until: (voters) => voters.length === 2,
         schedule: Schedule.spaced(20)
       })
     }), { tags: "slow" })

@@ -196,13 +196,17 @@ describe("Machine", () => {
   it.effect("is simulated with every command of its schemas, and with keys that meet", () =>
     Effect.gen(function*() {
       const seen = new Set<string>()
-      yield* Simulation.check(SeatLive, {
-        subscribes: true,
-        invariant: (_, { before, command, result }) => {
-          seen.add(command._tag === "Hold" && command.name === before?.name ? "same guest" : result._tag)
-          return true
-        }
-      }, { seeds: 1, size: 3, faultyMs: 2000, kinds: [] })
+      yield* Simulation.check(
+        SeatLive,
+        {
+          subscribes: true,
+          invariant: (_, { before, command, result }) => {
+            seen.add(command._tag === "Hold" && command.name === before?.name ? "same guest" : result._tag)
+            return true
+          }
+        },
+        { seeds: 1, size: 3, faultyMs: 2000, kinds: [] }
+      )
       assert.sameMembers([...seen], ["Hold", "Hold.Failed", "Release", "same guest"])
     }), { tags: "slow" })
 })

@@ -38,11 +38,10 @@ describe("a linked map", () => {
       assert.deepStrictEqual([...linked.keys(), ...linked.values()], [...model.keys(), ...model.values()])
       assert.deepStrictEqual(linked.toArray(), [...model.values()])
       assert.strictEqual(linked.first, model.values().next().value)
-      assert.deepStrictEqual([linked.size, linked.get(key), linked.has(key)], [
-        model.size,
-        model.get(key),
-        model.has(key)
-      ])
+      assert.deepStrictEqual(
+        [linked.size, linked.get(key), linked.has(key)],
+        [model.size, model.get(key), model.has(key)]
+      )
     }
   })
 

@@ -34,11 +34,10 @@ describe("a numbered map", () => {
           numbered.clear()
           model.clear()
         }
-        assert.deepStrictEqual([numbered.size, numbered.get(known), numbered.has(known)], [
-          model.size,
-          model.get(known),
-          model.has(known)
-        ])
+        assert.deepStrictEqual(
+          [numbered.size, numbered.get(known), numbered.has(known)],
+          [model.size, model.get(known), model.has(known)]
+        )
         if (i % 50 > 0) continue
         const expected = ascending(model)
         assert.deepStrictEqual([...numbered], expected)

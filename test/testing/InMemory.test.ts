@@ -270,10 +270,15 @@ describe("a cluster in memory", { concurrent: false }, () => {
 
   it("refuses wrong options and arguments", async () => {
     for (
-      const wrong of [{ sead: 1 }, { seed: "1" }, { size: 0 }, { tick: 1 }, { startTime: "soon" }, {
-        startTime: 0,
-        tick: () => {}
-      }, { log: 1 }]
+      const wrong of [
+        { sead: 1 },
+        { seed: "1" },
+        { size: 0 },
+        { tick: 1 },
+        { startTime: "soon" },
+        { startTime: 0, tick: () => {} },
+        { log: 1 }
+      ]
     ) {
       await expect(serveInMemory(wrong as never)).rejects.toThrow(Object.keys(wrong)[0])
     }

@@ -99,10 +99,11 @@ const mistakes: Record<string, Mistake> = {
   "a wider check, unlike a new command": {
     message: /both programs can read.*another schema: .*Close.*days has isLessThan/s,
     check: (isRight, options) =>
-      Simulation.check(closing(Close), {
-        ...clients,
-        command: (draws) => draws.happens(0.2) ? Close.make({ days: 30 }) : clients.command(draws)
-      }, { ...options, previous: { ...clients, machine: isRight ? closing() : closing(CloseSoon) } })
+      Simulation.check(
+        closing(Close),
+        { ...clients, command: (draws) => draws.happens(0.2) ? Close.make({ days: 30 }) : clients.command(draws) },
+        { ...options, previous: { ...clients, machine: isRight ? closing() : closing(CloseSoon) } }
+      )
   },
   "an impure conversion": {
     message: /a conversion is pure\n.*new Date\(\) at .*SimulationDeployments.*only its argument/s,
@@ -115,20 +116,22 @@ const mistakes: Record<string, Mistake> = {
   "a conversion that breaks an invariant": {
     message: /breaks: no money appears\n/,
     check: (isRight, options) =>
-      Simulation.check(renaming((balance) => isRight ? balance : 1e9), {
-        ...clients,
-        invariant: { "no money appears": ({ total }) => total < 1e6 }
-      }, { ...options, previous })
+      Simulation.check(
+        renaming((balance) => isRight ? balance : 1e9),
+        { ...clients, invariant: { "no money appears": ({ total }) => total < 1e6 } },
+        { ...options, previous }
+      )
   },
   "timers without a conversion": {
     message: /version 1 still runs: .*timers.*function command/,
     check: (isRight, options) => {
       const machine = reminding(Book)
       const next = StateMachine.upgrade(machine, reminding(Schema.String), isRight ? { command: () => "Ada" } : {})
-      return Simulation.check(next, { ...clients, command: () => "Bob" }, {
-        ...options,
-        previous: { ...clients, machine }
-      })
+      return Simulation.check(
+        next,
+        { ...clients, command: () => "Bob" },
+        { ...options, previous: { ...clients, machine } }
+      )
     }
   },
   "a TypeError in the conversion of commands": {

@@ -22,11 +22,11 @@ describe("Simulation.check of a machine with keys", { tags: "slow" }, () => {
   const runsWith = Effect.fnUntraced(function*(keepKeys: number, faultyMs: number) {
     const indexes = new Set<number>()
     const till = Machine.make("till", { ...procedures, commands: [Pay], keepKeys })
-    yield* Simulation.check(till.implement(counting)({ Pay: handlers.Pay, Total: handlers.Total }), {
-      ...repeating,
-      subscribes: true,
-      invariant: (_, { index }) => indexes.add(index).size > 0
-    }, { ...short, faultyMs })
+    yield* Simulation.check(
+      till.implement(counting)({ Pay: handlers.Pay, Total: handlers.Total }),
+      { ...repeating, subscribes: true, invariant: (_, { index }) => indexes.add(index).size > 0 },
+      { ...short, faultyMs }
+    )
     return indexes.size
   })
 
@@ -82,21 +82,24 @@ describe("Simulation.checkService with a consumer", { tags: "slow" }, () => {
   }
 
   const check = (rule: (world: World) => boolean, options: Simulation.ServiceOptions) =>
-    Simulation.checkService({
-      machines: { till: TillLive },
-      world: (): World => ({ paid: [], mails: [] }),
-      layer: ({ mails }) =>
-        Till.layerConsumer(
-          "mail",
-          { start: "oldest" },
-          (order) => Effect.andThen(Effect.sync(() => mails.push(order)), Effect.sleep(300))
-        ).pipe(Layer.provideMerge(Till.layerClient())),
-      request: ({ paid }, { id }) =>
-        Till.client.use((till) =>
-          Effect.map(till.Pay({ order: `${id >> 1}`, cents: 1 }), () => paid.push(`${id >> 1}`))
-        ),
-      rules: { rule }
-    }, { settleMs: 15_000, ...options })
+    Simulation.checkService(
+      {
+        machines: { till: TillLive },
+        world: (): World => ({ paid: [], mails: [] }),
+        layer: ({ mails }) =>
+          Till.layerConsumer(
+            "mail",
+            { start: "oldest" },
+            (order) => Effect.andThen(Effect.sync(() => mails.push(order)), Effect.sleep(300))
+          ).pipe(Layer.provideMerge(Till.layerClient())),
+        request: ({ paid }, { id }) =>
+          Till.client.use((till) =>
+            Effect.map(till.Pay({ order: `${id >> 1}`, cents: 1 }), () => paid.push(`${id >> 1}`))
+          ),
+        rules: { rule }
+      },
+      { settleMs: 15_000, ...options }
+    )
 
   const isOnce = ({ mails }: World): boolean => mails.length > 0 && new Set(mails).size === mails.length
 

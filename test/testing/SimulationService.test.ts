@@ -54,11 +54,14 @@ describe("checkService finds bugs", { tags: "slow" }, () => {
         jobs,
         (queue) => queue.workflow((_, job) => Effect.all([ask, job.waitFor("paid")], { concurrency: 2 }))
       )
-      yield* Simulation.checkService({
-        ...plain,
-        layer: () => Layer.effectDiscard(Effect.forkScoped(work)),
-        request: (_, { id }) => Effect.flatMap(jobs, (queue) => queue.add(id))
-      }, { ...brief, seeds: 2, faultyMs: 500, kinds: [], settleMs: 70_000 })
+      yield* Simulation.checkService(
+        {
+          ...plain,
+          layer: () => Layer.effectDiscard(Effect.forkScoped(work)),
+          request: (_, { id }) => Effect.flatMap(jobs, (queue) => queue.add(id))
+        },
+        { ...brief, seeds: 2, faultyMs: 500, kinds: [], settleMs: 70_000 }
+      )
       assert.lengthOf(warn.mock.calls, 1)
       assert.match(String(warn.mock.calls[0]), /queue "jobs" leaves to wait.*may then time out/)
     }))
@@ -79,10 +82,13 @@ describe("checkService finds bugs", { tags: "slow" }, () => {
 
   it.effect("an email before the commit is sent without its key", () =>
     Effect.gen(function*() {
-      const { keep, message } = yield* failureOf({
-        request: (sent, { id }) => Effect.andThen(Effect.sync(() => sent.push(`k${id}`)), put(`k${id}`)),
-        rules: { stored: (sent) => Effect.map(keys, (all) => sent.every((key) => all.includes(key))) }
-      }, { ...brief, seeds: 5, kinds: ["KillBeforeWrite"] })
+      const { keep, message } = yield* failureOf(
+        {
+          request: (sent, { id }) => Effect.andThen(Effect.sync(() => sent.push(`k${id}`)), put(`k${id}`)),
+          rules: { stored: (sent) => Effect.map(keys, (all) => sent.every((key) => all.includes(key))) }
+        },
+        { ...brief, seeds: 5, kinds: ["KillBeforeWrite"] }
+      )
       assert.lengthOf(keep, 1)
       assert.include(message, "the rule returned false")
     }))
@@ -96,13 +102,16 @@ describe("checkService finds bugs", { tags: "slow" }, () => {
         apply: (all, id) => [...all, id]
       })
       const log = RaftClient.useSync((client) => Log.on(client, "log"))
-      const { property } = yield* failureOf({
-        machines: { log: Log },
-        request: (_, { id }) => Effect.flatMap(log, (one) => Effect.retry(one.propose(id), { times: 3 })),
-        rules: {
-          once: () => Effect.map(Effect.flatMap(log, (one) => one.read()), (all) => new Set(all).size === all.length)
-        }
-      }, { ...brief, seeds: 5, kinds: ["CutAfterWrite"] })
+      const { property } = yield* failureOf(
+        {
+          machines: { log: Log },
+          request: (_, { id }) => Effect.flatMap(log, (one) => Effect.retry(one.propose(id), { times: 3 })),
+          rules: {
+            once: () => Effect.map(Effect.flatMap(log, (one) => one.read()), (all) => new Set(all).size === all.length)
+          }
+        },
+        { ...brief, seeds: 5, kinds: ["CutAfterWrite"] }
+      )
       assert.strictEqual(property, "once")
     }))
 })
@@ -159,12 +168,15 @@ describe("checkService runs a service", { tags: "slow" }, () => {
         Layer.effectDiscard(
           Effect.acquireRelease(Effect.sync(() => events.push("open")), () => Effect.sync(() => events.push("close")))
         )
-      yield* Simulation.checkService({
-        ...plain,
-        world: () => worlds[worlds.push([]) - 1] ?? [],
-        layer,
-        rules: { "a kill runs no finalizer": (events) => !events.includes("close") }
-      }, { ...brief, seeds: 2, faultyMs: 5000, kinds: ["KillAfterWrite"] })
+      yield* Simulation.checkService(
+        {
+          ...plain,
+          world: () => worlds[worlds.push([]) - 1] ?? [],
+          layer,
+          rules: { "a kill runs no finalizer": (events) => !events.includes("close") }
+        },
+        { ...brief, seeds: 2, faultyMs: 5000, kinds: ["KillAfterWrite"] }
+      )
       assert.lengthOf(worlds, 2)
       for (const events of worlds) {
         const opened = events.filter((event) => event === "open").length

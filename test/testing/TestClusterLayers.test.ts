@@ -58,12 +58,15 @@ describe("a simulation with a user's Layers", { tags: "slow" }, () => {
   it.effect("runs a service", () =>
     Effect.gen(function*() {
       const { counts, layers } = perRun()
-      yield* Simulation.checkService({
-        world: () => ({}),
-        layer: () => Layer.empty,
-        request: () => Lock.withLock("report", () => Effect.void),
-        rules: { holds: () => true }
-      }, { ...layers, seeds: 1, size: 3, faultyMs: 3000, settleMs: 1000 })
+      yield* Simulation.checkService(
+        {
+          world: () => ({}),
+          layer: () => Layer.empty,
+          request: () => Lock.withLock("report", () => Effect.void),
+          rules: { holds: () => true }
+        },
+        { ...layers, seeds: 1, size: 3, faultyMs: 3000, settleMs: 1000 }
+      )
       assert.deepStrictEqual(counts(), { runs: 1, open: 0 })
     }))
 })

@@ -13,12 +13,15 @@ describe("values of users", () => {
 
   it("are divided into parts, also in maps, and a part that is no number doesn't look removed", () => {
     const state = { accounts: new Map([["anna", 5], ["ben", Number.NaN]]), none: new Map(), day: new Date(0) }
-    assert.deepStrictEqual([...partsOf("machine", state)], [
-      ["machine.accounts.anna", 5],
-      ["machine.accounts.ben", "NaN"],
-      ["machine.none", "Map([])"],
-      ["machine.day", `"1970-01-01T00:00:00.000Z"`]
-    ])
+    assert.deepStrictEqual(
+      [...partsOf("machine", state)],
+      [
+        ["machine.accounts.anna", 5],
+        ["machine.accounts.ben", "NaN"],
+        ["machine.none", "Map([])"],
+        ["machine.day", `"1970-01-01T00:00:00.000Z"`]
+      ]
+    )
   })
 
   it("are not cut within a character", () => {

@@ -73,9 +73,10 @@ export const all = {
     ...debian("golang-etcd-server-dev", ["/usr/share/gocode/src/go.etcd.io/etcd/clientv3/integration"]),
     isLong: true
   },
-  "Deno": npm(`@deno/linux-${arch}-glibc`, "2.9.6", "deno", onPath("deno")),
+  "Deno": npm(`@deno/linux-${arch}-glibc`, "2.9.10", "deno", onPath("deno")),
   "Bun": npm(`@oven/bun-linux-${arch === "arm64" ? "aarch64" : arch}`, "1.5.0", "bin/bun", onPath("bun")),
-  "Node 20": npm(`node-linux-${arch}`, "20.20.2", "bin/node"),
+  // The earlier releases ran on it, so an upgrade also changes V8 and SQLite.
+  "Node 24": npm(`node-linux-${arch}`, "24.21.0", "bin/node"),
   "@libsql/client": library("@libsql/client", "0.18.0"),
   "drizzle-orm": library("drizzle-orm", "0.45.4"),
   "drizzle-kit": library("drizzle-kit", "0.31.11"),

@@ -1,5 +1,5 @@
 # One server of the auction. Titan's manual explains it: docs/operations/deploy.md#docker
-FROM node:24.21.0-slim AS base
+FROM node:26.15.1-slim AS base
 WORKDIR /app
 
 FROM base AS build

@@ -167,8 +167,11 @@ const add = Effect.fnUntraced(function*(flags: Flags) {
   }
   const run = (queue: JobQueue.JobQueue<string, string>) =>
     // Print an error of several lines in full, because the final message has only its first line.
-    Effect.tapErrorTag(queue.run(payload, options), "JobFailed", ({ error }) =>
-      error.includes("\n") && !flags.json ? Console.error(error) : Effect.void)
+    Effect.tapErrorTag(
+      queue.run(payload, options),
+      "JobFailed",
+      ({ error }) => error.includes("\n") && !flags.json ? Console.error(error) : Effect.void
+    )
   const result = yield* Options.write(flags, flags.name, run, { groupLimit })
   yield* Client.print(flags, { result: Payload.parse(result) }, Payload.toText(result))
 })

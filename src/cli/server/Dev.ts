@@ -388,8 +388,10 @@ export const command = Command.make("dev", {
       args: serveCommand(member, shared)
     }))
     const children = yield* DevProcesses.start(servers)
-    const announce = Effect.flatMap(led, (found) =>
-      Console.log(welcome(members, children, found, directory, database?.name)))
+    const announce = Effect.flatMap(
+      led,
+      (found) => Console.log(welcome(members, children, found, directory, database?.name))
+    )
     return yield* Effect.raceFirst(watch(children), Effect.andThen(announce, Effect.never))
   }).pipe(Effect.scoped)).pipe(
     Command.annotate(SectionOf, ServerFlags.sectionOf),

@@ -2,10 +2,10 @@
 import { setFlagsFromString } from "node:v8"
 
 /**
- * The options are set only on V8 13.6 (Node 24). Another version may lack one of them, and would
+ * The options are set only on V8 14.6 (Node 26). Another version may lack one of them, and would
  * then print an error.
  */
-const isSupported = process.versions.v8.startsWith("13.6.")
+const isSupported = process.versions.v8.startsWith("14.6.")
 
 /** Pairs of V8 flags: the first sets an option, and the second restores V8's default. */
 const options = [

@@ -151,8 +151,11 @@ export const run = (options: Options) =>
     (archive) =>
       ArchiveReader.read(archive, options.moment, (opened) => save({ ...options, location: archive.location }, opened))
   ).pipe(
-    Effect.catchTag("StorageError", ({ _tag, message }: StorageError) =>
-      Effect.fail(failure(failed, _tag, `${options.path} was not written: ${message}`))),
+    Effect.catchTag(
+      "StorageError",
+      ({ _tag, message }: StorageError) =>
+        Effect.fail(failure(failed, _tag, `${options.path} was not written: ${message}`))
+    ),
     // Show only errors, because the replay's progress messages are meant for a server's log.
     Effect.provideService(References.MinimumLogLevel, "Error")
   )

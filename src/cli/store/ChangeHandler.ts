@@ -56,6 +56,8 @@ export const run = Effect.fnUntraced(function*(
 }, (effect, [command = ""], change) =>
   effect.pipe(
     Effect.scoped,
-    Effect.catchTag("PlatformError", ({ message }: PlatformError) =>
-      Effect.fail(changeCommandFailed(command, change, `could not be run (${message})`)))
+    Effect.catchTag(
+      "PlatformError",
+      ({ message }: PlatformError) => Effect.fail(changeCommandFailed(command, change, `could not be run (${message})`))
+    )
   ))

@@ -97,8 +97,10 @@ export const make = (
     resetShards: (shards) => Effect.sync(() => inboxes.releaseShards(new Set(shards))),
     clearAddress: (address) =>
       persistent(
-        Effect.flatMap(removal.requestsOf(address), (requests) =>
-          Effect.forEach(requests, (request) => removal.clear(request), { ...together, discard: true }))
+        Effect.flatMap(
+          removal.requestsOf(address),
+          (requests) => Effect.forEach(requests, (request) => removal.clear(request), { ...together, discard: true })
+        )
       ),
     deleteProcessed: ({ completedBefore, entityType, limit }) =>
       persistent(removal.deleteProcessed(entityType, completedBefore, limit)),

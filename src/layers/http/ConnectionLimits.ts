@@ -70,8 +70,7 @@ export const defaults: Limits = {
 
 /**
  * Allows upgrades only at the paths of `RpcPaths`. On any other path, Node then handles an upgrade
- * request as an ordinary request. Node 22 ignores this callback, so there `sweep` closes the
- * connection of such a request.
+ * request as an ordinary request.
  */
 const shouldUpgradeCallback = (request: IncomingMessage): boolean =>
   request.method === "GET" && RpcPaths.all.has(requestPath(request))

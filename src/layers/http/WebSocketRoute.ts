@@ -342,8 +342,11 @@ export const protocol = <C = never>(options: Options<C>) =>
     const { door, forwarding, notified, onClosed, onSent = () => {} } = options
     const { disconnects: closed } = protocol
     const disconnects = onClosed === undefined ? closed : yield* afterClosing(closed, onClosed)
-    const serveRpc = Effect.catchDefect(DecodingErrors.unlogged(httpEffect), (defect) =>
-      Effect.as(isBroken(defect) ? Effect.void : logDefect(ended, Cause.die(defect)), HttpServerResponse.empty()))
+    const serveRpc = Effect.catchDefect(
+      DecodingErrors.unlogged(httpEffect),
+      (defect) =>
+        Effect.as(isBroken(defect) ? Effect.void : logDefect(ended, Cause.die(defect)), HttpServerResponse.empty())
+    )
     yield* router.add("GET", options.path, routed(options, serveRpc))
     if (forwarding !== undefined) {
       yield* router.add("GET", forwarding.path, routed(options, serveRpc, forwarding.forward))
@@ -366,9 +369,7 @@ export const protocol = <C = never>(options: Options<C>) =>
       return response._tag === "Exit" || response._tag === "Chunk"
         ? Effect.ensuring(
           sending,
-          Effect.sync(() =>
-            onSent(clientId, RequestId(response.requestId))
-          )
+          Effect.sync(() => onSent(clientId, RequestId(response.requestId)))
         )
         : sending
     }

@@ -268,20 +268,16 @@ export const make =
         const begun = NestedCalls.capture()(Effect.flatMap(database, (on) => beginAs(on, mode)))
         const entered = options?.[enterKey] === true ? NestedCalls.enter() : undefined
         const tx = await run((_, others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
-          .catch((error: unknown) => {
-            entered?.leave()
-            throw error
-          })
-        entered?.add(tx)
+        entered?.(tx)
         const [transaction, settled] = transactionOf(run, tx)
-        const rollback = (): Promise<void> => run(() => tx.rollback, undefined).finally(entered?.leave)
+        const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // If one of the transaction's calls has failed, roll back before `commit` rejects, because
         // programs expect a failed commit to free the write lock.
         const abandon = (error: unknown): Promise<never> => rollback().then(() => Promise.reject(error))
         const commit = (): Promise<void> => settled().then(() => run(() => tx.commit, undefined), abandon)
         return {
           ...transaction,
-          commit: () => commit().finally(entered?.leave),
+          commit,
           rollback,
           [Symbol.asyncDispose]: rollback,
           [encloseKey]: NestedCalls.enclose(tx)

@@ -128,7 +128,7 @@ class Adapter extends Kysely.SqliteAdapter {
   }
 
   /** Lets Kysely run statements concurrently. Version 0.29 would otherwise run one at a time. */
-  get supportsMultipleConnections(): boolean {
+  override get supportsMultipleConnections(): boolean {
     return true
   }
 }

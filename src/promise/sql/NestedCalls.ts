@@ -9,45 +9,19 @@ import type { OpenTransaction } from "../../features/sql/client/Service.ts"
 
 const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 
-/**
- * The number of callbacks that use `enclosing`. At 0, `enclosing` is disabled, because an enabled
- * `AsyncLocalStorage` slows all promises in Node 22.
- */
-let running = 0
-
 /** Returns a function that runs a callback, and marks all code in it as being inside `tx`. */
-export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>): Promise<A> => {
-  running++
-  try {
-    return await enclosing.run(Nesting.inside(enclosing.getStore() ?? [], tx), body)
-  } finally {
-    if (--running === 0) enclosing.disable()
-  }
-}
-
-interface Entered {
-  readonly add: (tx: OpenTransaction) => void
-  readonly leave: () => void
-}
+export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>): Promise<A> =>
+  enclosing.run(Nesting.inside(enclosing.getStore() ?? [], tx), body)
 
 /**
  * Marks the rest of the calling async function as being inside a transaction. It serves drivers
- * such as Kysely's, which begin a transaction without getting its callback.
+ * such as Kysely's, which begin a transaction without getting its callback. Returns a function
+ * that takes the transaction once it has begun.
  */
-export const enter = (node: string = process.versions.node): Entered | undefined => {
-  // Before Node 24, `enterWith` would also mark unrelated promises of the same tick.
-  if (Number.parseInt(node) < 24) return undefined
+export const enter = (): (tx: OpenTransaction) => void => {
   const outers = (enclosing.getStore() ?? []).filter(({ state }) => state() !== "Over")
-  let hasLeft = false
-  running++
   enclosing.enterWith(outers)
-  return {
-    add: (tx) => void outers.push(...Nesting.inside([], tx)),
-    leave: () => {
-      if (!hasLeft && --running === 0) enclosing.disable()
-      hasLeft = true
-    }
-  }
+  return (tx) => void outers.push(...Nesting.inside([], tx))
 }
 
 /**

@@ -12,12 +12,6 @@ import { forCaller } from "../Errors.ts"
 const written = new AsyncLocalStorage<Set<string>>()
 
 /**
- * The number of attempts that use `written`. At 0, `written` is disabled, because an enabled
- * `AsyncLocalStorage` slows all promises in Node 22.
- */
-let observed = 0
-
-/**
  * The number of attempts in a row with an outside write, after which the transaction is refused. A
  * single attempt is no proof: a shared timer can run unrelated code in the callback's asynchronous
  * context, and that code's writes then look like the callback's.
@@ -29,7 +23,7 @@ const repeatsMax = 3
  * is checking, and `sql` changes rows. A call without `sql`, such as `batch`, counts as a write.
  */
 export const note = (database: string, sql?: string): void => {
-  const names = observed === 0 ? undefined : written.getStore()
+  const names = written.getStore()
   if (names !== undefined && (typeof sql !== "string" || changesRows(sql))) names.add(database)
 }
 
@@ -49,12 +43,10 @@ export const guard = <T, A>(database: string, body: (tx: T) => Promise<A> | A): 
   const again = async (tx: T): Promise<A> => {
     if (repeats >= repeatsMax) throw refusal(database, attempts - 1)
     const names = new Set<string>()
-    observed++
     try {
       return await written.run(names, body, tx)
     } finally {
       repeats = names.has(database) ? repeats + 1 : 0
-      if (--observed === 0) written.disable()
     }
   }
   return (tx) => attempts++ === 0 ? body(tx) : again(tx)

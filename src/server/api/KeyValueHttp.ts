@@ -111,11 +111,14 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
       const recentEvents = yield* RecentEvents.RecentEvents
       const upload = ArchiveUpload.answer(raftNode, yield* ArchiveUpload.Upload)
       return handlers
-        .handle("status", ({ request }) =>
-          answerErrors(options, request)(Effect.map(nodeOf(request).status, (current) =>
-            report(current, options.urlOf))))
-        .handle("events", () =>
-          Effect.map(recentEvents, (events) => ({ events })))
+        .handle(
+          "status",
+          ({ request }) =>
+            answerErrors(options, request)(
+              Effect.map(nodeOf(request).status, (current) => report(current, options.urlOf))
+            )
+        )
+        .handle("events", () => Effect.map(recentEvents, (events) => ({ events })))
         .handle(
           "snapshot",
           ({ request }) =>
@@ -126,8 +129,7 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
           ({ query: { consistency }, request }) =>
             answerErrors(options, request)(Backup.answer(raftNode, consistency ?? "follower"))
         )
-        .handle("upload", ({ request }) =>
-          answerErrors(options, request)(Effect.andThen(discardBody(request), upload)))
+        .handle("upload", ({ request }) => answerErrors(options, request)(Effect.andThen(discardBody(request), upload)))
         .handle("livez", ({ query }) =>
           Effect.flatMap(
             status,
@@ -137,18 +139,24 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
                   ? Effect.succeed({ status: "ok" as const })
                   : Effect.fail(new Api.NotAlive({ message: problem })))
           ))
-        .handle("readyz", ({ query }) =>
-          Effect.flatMap(status, (current) =>
-            checked("readyz", query, Readiness.ready(current), (problem) =>
-              problem === undefined
-                ? Effect.succeed({
-                  status: "ok" as const,
-                  leader: current.leaderId ?? null,
-                  disk: current.disk,
-                  ...(isStoreFull(current.limits) ? { store: "full" as const } : {}),
-                  ...(current.stalled === undefined ? {} : { stalled: Readiness.stalledText(current.stalled) })
-                })
-                : Effect.fail(new Api.NotReady({ message: problem })))))
+        .handle(
+          "readyz",
+          ({ query }) =>
+            Effect.flatMap(
+              status,
+              (current) =>
+                checked("readyz", query, Readiness.ready(current), (problem) =>
+                  problem === undefined
+                    ? Effect.succeed({
+                      status: "ok" as const,
+                      leader: current.leaderId ?? null,
+                      disk: current.disk,
+                      ...(isStoreFull(current.limits) ? { store: "full" as const } : {}),
+                      ...(current.stalled === undefined ? {} : { stalled: Readiness.stalledText(current.stalled) })
+                    })
+                    : Effect.fail(new Api.NotReady({ message: problem })))
+            )
+        )
     }))
 
 /**
@@ -224,22 +232,26 @@ const optionNames: KnownOptions.Names<Options> = { urlOf: true, valueBytesMax: t
 const guard = (options: Options, hasStore: boolean) =>
   HttpRouter.use((router) => {
     const { isOwnHost, tokens, urlOf } = options
-    return KnownOptions.refused(options, optionNames, "the HTTP API") ?? router.addGlobalMiddleware((routed) =>
-      Effect.gen(function*() {
-        const request = yield* HttpServerRequest.HttpServerRequest
-        yield* completeHeaders
-        const refused = AccessControl.refuseWebPage(request, isOwnHost) ??
-          (tokens === undefined ? undefined : AccessControl.refuseRoute(tokens, request, hasStore))
-        if (refused !== undefined) return yield* refused
-        const checked = UrlCheck.check(request.url, request.method)
-        if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }))
-        const served = checked.url === request.url
-          ? routed
-          : Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request.modify({ url: checked.url }))
-        return yield* Effect.catchIf(ErrorResponse.redirecting(urlOf)(served), isUnknownRoute, () =>
-          unknownRoute(request))
-      })
-    )
+    return KnownOptions.refused(options, optionNames, "the HTTP API") ??
+      router.addGlobalMiddleware((routed) =>
+        Effect.gen(function*() {
+          const request = yield* HttpServerRequest.HttpServerRequest
+          yield* completeHeaders
+          const refused = AccessControl.refuseWebPage(request, isOwnHost) ??
+            (tokens === undefined ? undefined : AccessControl.refuseRoute(tokens, request, hasStore))
+          if (refused !== undefined) return yield* refused
+          const checked = UrlCheck.check(request.url, request.method)
+          if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }))
+          const served = checked.url === request.url
+            ? routed
+            : Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request.modify({ url: checked.url }))
+          return yield* Effect.catchIf(
+            ErrorResponse.redirecting(urlOf)(served),
+            isUnknownRoute,
+            () => unknownRoute(request)
+          )
+        })
+      )
   })
 
 /**

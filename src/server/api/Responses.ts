@@ -49,18 +49,19 @@ const isAnswered = <E>(error: E): error is E & Answered =>
  * Turns the errors of the node and of the store into their responses. The errors of this API
  * (`Errors.ts`) remain failures, because `Api.ts` declares them for each route.
  */
-export const answerErrors = ({ urlOf }: Urls, request: Request) =>
-<A, E, R>(
-  handled: Effect.Effect<A, E, R>
-): Effect.Effect<A | Answer, Exclude<E, Answered>, R> =>
-  Effect.catchIf(
-    handled,
-    isAnswered<E>,
-    (error: Answered) =>
-      error instanceof Forbidden
-        ? Effect.succeed(forbiddenAnswer(request, error))
-        : ErrorResponse.responseTo(request, urlOf, error)
-  ) as Effect.Effect<A | Answer, Exclude<E, Answered>, R>
+export const answerErrors =
+  ({ urlOf }: Urls, request: Request) =>
+  <A, E, R>(
+    handled: Effect.Effect<A, E, R>
+  ): Effect.Effect<A | Answer, Exclude<E, Answered>, R> =>
+    Effect.catchIf(
+      handled,
+      isAnswered<E>,
+      (error: Answered) =>
+        error instanceof Forbidden
+          ? Effect.succeed(forbiddenAnswer(request, error))
+          : ErrorResponse.responseTo(request, urlOf, error)
+    ) as Effect.Effect<A | Answer, Exclude<E, Answered>, R>
 
 /**
  * Builds the response for an error of `Errors.ts` by hand. Use it outside a route's handler, or to

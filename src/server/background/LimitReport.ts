@@ -111,8 +111,10 @@ export const makeReport = (node: string) => {
       else said.set(name, now)
       const line = now === undefined
         ? Effect.logInfo(`${Limits.describe(limit)} and has room again`)
-        : Effect.flatMap(SettingNames, (name) =>
-          Effect.logWarning(`${Limits.describe(limit)}: ${withParts(advice(name), limit.parts)}`))
+        : Effect.flatMap(
+          SettingNames,
+          (name) => Effect.logWarning(`${Limits.describe(limit)}: ${withParts(advice(name), limit.parts)}`)
+        )
       return Effect.annotateLogs(line, { node, limit: name, used: limit.used, max: limit.max })
     }, { discard: true })
 }

@@ -7,8 +7,8 @@ import * as Stream from "effect/Stream"
 import type { Role } from "../../services/RaftNode.ts"
 import type { Call, Need } from "./Call.ts"
 import { codes, EtcdError, permissionDenied } from "./Errors.ts"
-import * as Protobuf from "./Protobuf.ts"
 import type { Given, Message } from "./Protobuf.ts"
+import * as Protobuf from "./Protobuf.ts"
 
 export interface Form<Raw> {
   readonly decode: <T>(of: Message<T>, raw: Raw) => T

@@ -61,9 +61,12 @@ const readBody = Effect.fnUntraced(function*(request: Request, isCursor: boolean
 })
 
 const refusal = ({ code, message }: LibsqlError): Effect.Effect<Answer> =>
-  Effect.succeed(HttpServerResponse.jsonUnsafe({ message, code }, {
-    status: code === "OUTCOME_UNKNOWN" ? 504 : code === "SQLITE_TOOBIG" ? 413 : 400
-  }))
+  Effect.succeed(
+    HttpServerResponse.jsonUnsafe(
+      { message, code },
+      { status: code === "OUTCOME_UNKNOWN" ? 504 : code === "SQLITE_TOOBIG" ? 413 : 400 }
+    )
+  )
 
 /**
  * Waits until each stream that exists at the call has ended its transaction, and has sent its

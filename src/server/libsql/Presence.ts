@@ -29,7 +29,7 @@ export const linkOf = (request: Request): Link | undefined => {
   const response = NodeHttpServerRequest.toServerResponse(request)
   if (!(response instanceof ServerResponse) || !response.shouldKeepAlive) return undefined
   const { socket } = response.req
-  const { server } = socket as { readonly server?: Server }
+  const server = socket.server as Server | null
   return { socket, keptMs: (server?.keepAliveTimeout ?? 0) - marginMs }
 }
 

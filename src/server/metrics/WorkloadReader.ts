@@ -136,11 +136,10 @@ const pageKeys = 500
 const readContenders = Effect.fnUntraced(function*(store: Service, prefix: string) {
   const byName = new Map<string, Array<Contender>>()
   for (let after: string | Uint8Array | undefined = prefix; after !== undefined;) {
-    const page: Effect.Success<ReturnType<Service["range"]>> = yield* store.range({ prefix }, {
-      after,
-      limit: pageKeys,
-      keysOnly: true
-    })
+    const page: Effect.Success<ReturnType<Service["range"]>> = yield* store.range(
+      { prefix },
+      { after, limit: pageKeys, keysOnly: true }
+    )
     for (const entry of page.items) {
       const [part, rest] = entry.key.slice(prefix.length).split("/")
       if (!part || rest === undefined) continue

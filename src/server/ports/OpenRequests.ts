@@ -17,9 +17,10 @@ const refusal: Response = HttpServerResponse.text(
   { status: 503, headers: { "retry-after": "1", connection: "close" } }
 )
 
-const notReady: Response = HttpServerResponse.jsonUnsafe({ _tag: "NotReady", message: "this server is stopping" }, {
-  status: 503
-})
+const notReady: Response = HttpServerResponse.jsonUnsafe(
+  { _tag: "NotReady", message: "this server is stopping" },
+  { status: 503 }
+)
 
 const overdue = "requests to the program's routes did not finish in time, so the stop interrupts them: "
   + "move long work to a queue, and send endless streams as server-sent events or over a WebSocket"

@@ -85,7 +85,7 @@ export class ProgramServers {
   }
 
   readonly handler: Handler = (request, response, next) => {
-    const { server } = request.socket as { readonly server?: Server }
+    const server = (request.socket.server ?? undefined) as Server | undefined
     const isOpen = this.#titan !== undefined && request.httpVersionMajor === 1
     if (server !== undefined && isOpen) this.#take(server, ["upgrade"])
     if (next !== undefined && !isOwnPath(request.url ?? "")) next()

@@ -160,11 +160,11 @@ const isFrom = (version: string, major: number, minor: number): boolean => {
 export const runtimeProblem = (versions: Readonly<Record<string, string | undefined>>): string | undefined => {
   const { node = "0", sqlite = "0" } = versions
   const other = ["Bun", "Deno", "Electron"].find((name) => versions[name.toLowerCase()] !== undefined)
-  if (other === undefined && (node.startsWith("24.") ? isFrom(node, 24, 16) : isFrom(node, 26, 1))) {
+  if (other === undefined && isFrom(node, 26, 1)) {
     return isFrom(sqlite, 3, 53) ? undefined : "this Node lacks SQLite 3.53 or later; install an official build of Node"
   }
   const runtime = other === undefined ? `Node ${node}` : `${other} ${versions[other.toLowerCase()]}`
-  return `a server with databases needs Node 24 from 24.16, or Node 26.1 or later, but this is ${runtime}. `
+  return `a server with databases needs Node 26.1 or later, but this is ${runtime}. `
     + "Run the servers on such a Node; clients of a database don't need it"
 }
 

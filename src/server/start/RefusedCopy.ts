@@ -27,8 +27,10 @@ const fileName = "refused"
  */
 export const mark = (directory: string, { isCopy, message }: DiskRefused): Effect.Effect<void> =>
   isCopy === true
-    ? Effect.catch(WholeFile.write(directory, fileName, Buffer.from(`${message}\n`)), (error) =>
-      Effect.logError(error.message))
+    ? Effect.catch(
+      WholeFile.write(directory, fileName, Buffer.from(`${message}\n`)),
+      (error) => Effect.logError(error.message)
+    )
     : Effect.void
 
 /** Fails if the directory contains the file `refused`. */

@@ -15,12 +15,13 @@ const portAttempts = { schedule: Schedule.spaced("50 millis"), times: 20 }
 const probe = ({ host, port }: Place): Effect.Effect<void, "InUse"> =>
   Effect.callback((resume) => {
     const server = createServer((socket) => socket.destroy())
-    server.once("error", ({ code }: NodeJS.ErrnoException) =>
-      resume(code === "EADDRINUSE" ? Effect.fail("InUse") : Effect.void))
+    server.once(
+      "error",
+      ({ code }: NodeJS.ErrnoException) => resume(code === "EADDRINUSE" ? Effect.fail("InUse") : Effect.void)
+    )
     // Without `exclusive`, a worker of node:cluster would share its parent's listener, instead of
     // testing whether it can bind the port itself.
-    server.listen({ host, port, exclusive: true }, () =>
-      server.close(() => resume(Effect.void)))
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resume(Effect.void)))
   })
 
 /**

@@ -174,7 +174,9 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     Effect.flatMap(
       HttpServerRequest.HttpServerRequest,
       (request) =>
-        Effect.map(Effect.andThen(completeHeaders, Effect.interruptible(answer(request, titan))), (answered) =>
-          HttpServerResponse.setHeaders(answered, { ...headers, ...answered.headers }))
+        Effect.map(
+          Effect.andThen(completeHeaders, Effect.interruptible(answer(request, titan))),
+          (answered) => HttpServerResponse.setHeaders(answered, { ...headers, ...answered.headers })
+        )
     )
 })

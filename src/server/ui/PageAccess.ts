@@ -34,8 +34,7 @@ const isShown = ({ headers }: Request): boolean => headers["accept"]?.includes("
  * Returns an HTML page that shows `message`. It needs no escaping, because it contains no text from
  * the request.
  */
-const htmlOf = (message: string): string =>
-  `<!doctype html>
+const htmlOf = (message: string): string => `<!doctype html>
 <html lang="en">
 <head><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>Titan</title></head>
 <body><h1>Titan</h1><p>${message}</p></body>

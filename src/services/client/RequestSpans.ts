@@ -20,32 +20,33 @@ const none: Firsts = new Map()
  * `own` is the server's tracer. Without `own`, the tracer comes from the running fiber, which must
  * then be a fiber of the server.
  */
-export const make = (own: Tracer.Tracer | undefined) =>
-<A, E>(
-  name: string,
-  parents: Parents | undefined,
-  answer: (spans: Firsts) => Effect.Effect<A, E>,
-  exitOf: (answers: A, at: number) => Exit.Exit<unknown, unknown> | undefined = () => Exit.void
-): Effect.Effect<A, E> =>
-  parents === undefined ? answer(none) : Effect.withFiber((fiber) => {
-    const tracer = own ?? serverTracer(fiber)
-    if (tracer === undefined) return answer(none)
-    const clock = fiber.getRef(Clock.Clock)
-    const firsts = new Map<number, Tracer.AnySpan>()
-    const opened: Array<{ readonly at: number; readonly span: Tracer.Span }> = []
-    for (const { at, span: parent } of parents) {
-      const first = firsts.get(at)
-      const span = parent.sampled ? childOf(parent, { tracer, clock, name, kind: "server" }) : undefined
-      if (span !== undefined) opened.push({ at, span })
-      if (first?.sampled === true) span?.addLinks([{ span: first, attributes: {} }])
-      else firsts.set(at, span ?? parent)
-    }
-    return Effect.onExitPrimitive(answer(firsts), (whole) => {
-      for (const { at, span } of opened) {
-        const exit = Exit.isSuccess(whole) ? exitOf(whole.value, at) ?? Exit.void : whole
-        noteError(span, exit)
-        span.end(clock.currentTimeNanosUnsafe(), Exit.asVoid(exit))
+export const make =
+  (own: Tracer.Tracer | undefined) =>
+  <A, E>(
+    name: string,
+    parents: Parents | undefined,
+    answer: (spans: Firsts) => Effect.Effect<A, E>,
+    exitOf: (answers: A, at: number) => Exit.Exit<unknown, unknown> | undefined = () => Exit.void
+  ): Effect.Effect<A, E> =>
+    parents === undefined ? answer(none) : Effect.withFiber((fiber) => {
+      const tracer = own ?? serverTracer(fiber)
+      if (tracer === undefined) return answer(none)
+      const clock = fiber.getRef(Clock.Clock)
+      const firsts = new Map<number, Tracer.AnySpan>()
+      const opened: Array<{ readonly at: number; readonly span: Tracer.Span }> = []
+      for (const { at, span: parent } of parents) {
+        const first = firsts.get(at)
+        const span = parent.sampled ? childOf(parent, { tracer, clock, name, kind: "server" }) : undefined
+        if (span !== undefined) opened.push({ at, span })
+        if (first?.sampled === true) span?.addLinks([{ span: first, attributes: {} }])
+        else firsts.set(at, span ?? parent)
       }
-      return undefined
+      return Effect.onExitPrimitive(answer(firsts), (whole) => {
+        for (const { at, span } of opened) {
+          const exit = Exit.isSuccess(whole) ? exitOf(whole.value, at) ?? Exit.void : whole
+          noteError(span, exit)
+          span.end(clock.currentTimeNanosUnsafe(), Exit.asVoid(exit))
+        }
+        return undefined
+      })
     })
-  })

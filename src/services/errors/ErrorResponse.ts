@@ -115,10 +115,14 @@ const isNotLeader = <E>(error: E): error is E & HttpServerRespondable.Respondabl
  * Lets handlers that fail with `NotLeader` redirect their clients to the leader. `urlOf` returns
  * the base URL of a server.
  */
-export const redirecting = (urlOf: (id: string) => string | undefined) =>
-<E, R>(
-  handled: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>
-): Effect.Effect<HttpServerResponse.HttpServerResponse, E, R | HttpServerRequest.HttpServerRequest> =>
-  // Read the URL before the handler runs, because a router with a prefix changes the request.
-  Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers, url }) =>
-    Effect.catchIf(handled, isNotLeader<E>, (error) => responseTo({ headers, url }, urlOf, error)))
+export const redirecting =
+  (urlOf: (id: string) => string | undefined) =>
+  <E, R>(
+    handled: Effect.Effect<HttpServerResponse.HttpServerResponse, E, R>
+  ): Effect.Effect<HttpServerResponse.HttpServerResponse, E, R | HttpServerRequest.HttpServerRequest> =>
+    // Read the URL before the handler runs, because a router with a prefix changes the request.
+    Effect.flatMap(
+      HttpServerRequest.HttpServerRequest,
+      ({ headers, url }) =>
+        Effect.catchIf(handled, isNotLeader<E>, (error) => responseTo({ headers, url }, urlOf, error))
+    )

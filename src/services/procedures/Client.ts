@@ -130,17 +130,25 @@ export const make = <C extends Procedure, Q extends Procedure, E>(
 ): Client<C, Q, E> =>
   ({
     ...methods<Call>(commands, Effect.flatten, proposing(propose, ofHandler)),
-    ...methods<Call>(queries, Effect.flatten, (query, outcomes, options = anywhere) =>
-      Effect.matchEffect(read(query, options), outcomes)),
-    watch: methods<Stream.Stream<unknown, unknown>>(queries, Stream.unwrap, (query, { onSuccess }) =>
-      Stream.mapEffect(Stream.mapError(watch(query), wrap), onSuccess)),
-    withPosition: methods<Call>(queries, Effect.flatten, (query, { onFailure, onSuccess }) =>
-      Effect.matchEffect(readWithPosition(query), {
-        onFailure,
-        onSuccess: (found) =>
-          Effect.map(onSuccess(found.answer), (answer) => ({ ...found, answer }))
-      })),
-    events: (options?: EventOptions) =>
-      Stream.mapError(events(options), wrap),
+    ...methods<Call>(
+      queries,
+      Effect.flatten,
+      (query, outcomes, options = anywhere) => Effect.matchEffect(read(query, options), outcomes)
+    ),
+    watch: methods<Stream.Stream<unknown, unknown>>(
+      queries,
+      Stream.unwrap,
+      (query, { onSuccess }) => Stream.mapEffect(Stream.mapError(watch(query), wrap), onSuccess)
+    ),
+    withPosition: methods<Call>(
+      queries,
+      Effect.flatten,
+      (query, { onFailure, onSuccess }) =>
+        Effect.matchEffect(readWithPosition(query), {
+          onFailure,
+          onSuccess: (found) => Effect.map(onSuccess(found.answer), (answer) => ({ ...found, answer }))
+        })
+    ),
+    events: (options?: EventOptions) => Stream.mapError(events(options), wrap),
     position: Effect.mapError(position, wrap)
   }) as Client<C, Q, E>

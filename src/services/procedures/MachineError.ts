@@ -31,23 +31,27 @@ const adviceByReason: Readonly<Record<string, string>> = {
  * @category errors
  * @since 0.5.0
  */
-export class MachineError extends Schema.TaggedError<MachineError>()("MachineError", {
-  reason: Schema.Literals([
-    "Compacted",
-    "DeadlineExceeded",
-    "DiskFull",
-    "KeyReused",
-    "Malformed",
-    "NoLeader",
-    "OutcomeUnknown",
-    "Overloaded",
-    "SessionExpired",
-    "SubscriptionFailed",
-    "TooLarge",
-    "Unauthorized"
-  ]),
-  outcome: Schema.Literals(["not-applied", "unknown"])
-}, { httpApiStatus: rows.MachineError.status }) {
+export class MachineError extends Schema.TaggedError<MachineError>()(
+  "MachineError",
+  {
+    reason: Schema.Literals([
+      "Compacted",
+      "DeadlineExceeded",
+      "DiskFull",
+      "KeyReused",
+      "Malformed",
+      "NoLeader",
+      "OutcomeUnknown",
+      "Overloaded",
+      "SessionExpired",
+      "SubscriptionFailed",
+      "TooLarge",
+      "Unauthorized"
+    ]),
+    outcome: Schema.Literals(["not-applied", "unknown"])
+  },
+  { httpApiStatus: rows.MachineError.status }
+) {
   override get message(): string {
     // Test for a property instead of using `instanceof Error`, because Vitest replaces the cause
     // with a plain copy before it prints the message.

@@ -66,12 +66,15 @@ const simulatedTime = Effect.fnUntraced(function*(startTime: LayerOptions["start
  */
 const passingTime = (time: SimulatedTime, client: Client): Client => {
   const { lane, propose } = client
-  const writes = aroundCalls({ propose, ...lane && { lane } }, {
-    effect: Effect.map((result) => {
-      time.renewPatience()
-      return result
-    })
-  })
+  const writes = aroundCalls(
+    { propose, ...lane && { lane } },
+    {
+      effect: Effect.map((result) => {
+        time.renewPatience()
+        return result
+      })
+    }
+  )
   const passing = aroundCalls({ ...client, ...writes }, { effect: (call) => time.during(call) })
   TestHooks.attach(passing.read, TestHooks.ofClient(client))
   return passing

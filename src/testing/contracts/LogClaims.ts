@@ -52,10 +52,11 @@ export const log: ReadonlyArray<Claim<StorageLayer>> = [
       return storage.persist(writeOf(entriesOf(1, 1, 2, 0), { term: 1, votedFor: "n1" }))
     })
     const last = yield* reopen(layer)
-    Expect.equal("the recovered configuration and number of entries", [last.configuration, last.entries.length], [
-      corrected,
-      2
-    ])
+    Expect.equal(
+      "the recovered configuration and number of entries",
+      [last.configuration, last.entries.length],
+      [corrected, 2]
+    )
   }),
   claim("persisted data is recovered after any number of restarts", function*(create) {
     const layer = yield* create

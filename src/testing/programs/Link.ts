@@ -110,34 +110,35 @@ export class Link {
   }
 
   /** Sends a call and waits for its answer. The call still arrives if the wait is interrupted. */
-  readonly #through = (cluster: number) =>
-  <A, E>(
-    call: () => Effect.Effect<A, E>,
-    about?: Call & { readonly answersOf: (answer: A) => ReadonlyArray<Uint8Array | undefined> }
-  ): Effect.Effect<A, E | RaftClient.Lost> =>
-    Effect.callback<A, E | RaftClient.Lost>((resume) => {
-      const { process, simulator } = this.#parts
-      const arrive = (exit: Exit.Exit<A, E | RaftClient.Lost>, origin?: Origin) =>
-        process.scheduleTask(() => {
-          this.latest = origin ?? this.latest
-          resume(exit)
-        })
-      const lose = () => void simulator.after(silenceMs, () => arrive(Exit.fail(lost)))
-      const isWrite = about?.kind === "Write"
-      if (isWrite) this.onWrite.forEach((tell) => tell("Before"))
-      if (this.isCut) return lose()
-      const passage = about && this.onCall?.(about)
-      const answer = (exit: Exit.Exit<A, E>): void => {
-        const answers = Exit.isSuccess(exit) ? about?.answersOf(exit.value) ?? [] : []
-        passage?.answered(answers)
-        const origin = answers.some((one) => one !== undefined) ? { cluster, sentMs: simulator.nowMs } : undefined
-        if (isWrite && origin !== undefined) this.onWrite.forEach((tell) => tell("After"))
-        return this.isCut ? lose() : void simulator.after(this.#delayMs(), () => arrive(exit, origin))
-      }
-      const send = () =>
-        void simulator.after(this.#delayMs(), () => this.#outside(Effect.suspend(call)).addObserver(answer))
-      return passage === undefined ? send() : passage.admit(send)
-    })
+  readonly #through =
+    (cluster: number) =>
+    <A, E>(
+      call: () => Effect.Effect<A, E>,
+      about?: Call & { readonly answersOf: (answer: A) => ReadonlyArray<Uint8Array | undefined> }
+    ): Effect.Effect<A, E | RaftClient.Lost> =>
+      Effect.callback<A, E | RaftClient.Lost>((resume) => {
+        const { process, simulator } = this.#parts
+        const arrive = (exit: Exit.Exit<A, E | RaftClient.Lost>, origin?: Origin) =>
+          process.scheduleTask(() => {
+            this.latest = origin ?? this.latest
+            resume(exit)
+          })
+        const lose = () => void simulator.after(silenceMs, () => arrive(Exit.fail(lost)))
+        const isWrite = about?.kind === "Write"
+        if (isWrite) this.onWrite.forEach((tell) => tell("Before"))
+        if (this.isCut) return lose()
+        const passage = about && this.onCall?.(about)
+        const answer = (exit: Exit.Exit<A, E>): void => {
+          const answers = Exit.isSuccess(exit) ? about?.answersOf(exit.value) ?? [] : []
+          passage?.answered(answers)
+          const origin = answers.some((one) => one !== undefined) ? { cluster, sentMs: simulator.nowMs } : undefined
+          if (isWrite && origin !== undefined) this.onWrite.forEach((tell) => tell("After"))
+          return this.isCut ? lose() : void simulator.after(this.#delayMs(), () => arrive(exit, origin))
+        }
+        const send = () =>
+          void simulator.after(this.#delayMs(), () => this.#outside(Effect.suspend(call)).addObserver(answer))
+        return passage === undefined ? send() : passage.admit(send)
+      })
 
   /** Delivers a message to the program, and ends when the program has taken it. */
   #deliver(take: () => void): Effect.Effect<void> {

@@ -12,8 +12,8 @@ import { connect } from "../cluster/Connection.ts"
 import type { Draws } from "../Draws.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import type { TestCluster } from "../TestCluster.ts"
-import * as SessionClient from "./SessionClient.ts"
 import type { RequestFailure } from "./SessionClient.ts"
+import * as SessionClient from "./SessionClient.ts"
 import type { Clients } from "./Swarm.ts"
 
 /**

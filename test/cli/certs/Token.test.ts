@@ -33,10 +33,13 @@ describe("titan token new --only", () => {
         const { line } = Tokens.create("pay", "write", { only: ["büro/", "read:lock:a*"] })
         writeFileSync(path, encode(`${line.replaceAll(" ", "\t")}\t\r\n`), { mode: 0o600 })
         const { code } = yield* create(path, ...only("shop/", "queue:emails", "read:config/", "shop/", "%27a%2C%20é"))
-        assert.deepStrictEqual([code, rightsIn(readFileSync(path))], [0, [
-          "write:büro/ read:lock:a*",
-          "write:shop/ write:queue:emails read:config/ write:%27a%2C%20é"
-        ]])
+        assert.deepStrictEqual(
+          [code, rightsIn(readFileSync(path))],
+          [0, [
+            "write:büro/ read:lock:a*",
+            "write:shop/ write:queue:emails read:config/ write:%27a%2C%20é"
+          ]]
+        )
       }))
   }
 

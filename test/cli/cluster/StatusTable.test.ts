@@ -136,10 +136,10 @@ describe("the overview of titan status", () => {
     // Only a later version knows this limit.
     assert.include(text(leads({ limits: [{ name: "new", used: 95, max: 100 }] })), "new is 95 % full (95 of 100) on n1")
     const timeMs = 1_700_000_000_000
-    const certificates = [{ name: "server", validUntilMs: timeMs + 5 * 86_400_000 }, {
-      name: "ca",
-      validUntilMs: timeMs
-    }]
+    const certificates = [
+      { name: "server", validUntilMs: timeMs + 5 * 86_400_000 },
+      { name: "ca", validUntilMs: timeMs }
+    ]
     const expiring = text(leads({ timeMs, certificates }))
     assert.include(expiring, "the certificate of n1 expires in 5 days: renew it")
     assert.include(expiring, "the CA of n1 has expired: renew it")

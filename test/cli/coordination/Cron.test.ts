@@ -109,9 +109,9 @@ describe("titan cron", () => {
         /^titan: there is no job "fail"; to schedule a command, write titan cron JOB SCHEDULE -- COMMAND$/
       )
       const refused = yield* Titan.runHere(["cron", "fail", "every day", "--endpoint", url, "--", "date"])
-      assert.deepStrictEqual([refused.code, refused.stderr.includes("\"every day\" is not a cron expression")], [
-        2,
-        true
-      ])
+      assert.deepStrictEqual(
+        [refused.code, refused.stderr.includes("\"every day\" is not a cron expression")],
+        [2, true]
+      )
     }).pipe(Effect.scoped), 30_000)
 })

@@ -119,8 +119,10 @@ describe("titan lock --once-per", () => {
       const { ask, start } = yield* Copies.make({ size: 1 })
       const runs: Array<string> = []
       const job = (name: string) =>
-        Effect.flatMap(oncePer(60_000, 10_000), (once) =>
-          once("a", () => Effect.as(Effect.sync(() => runs.push(name)), 0), { ttl: 10_000 }))
+        Effect.flatMap(
+          oncePer(60_000, 10_000),
+          (once) => once("a", () => Effect.as(Effect.sync(() => runs.push(name)), 0), { ttl: 10_000 })
+        )
       yield* start(job("a day ahead"), 24 * hourMs)
       yield* TestClock.adjust("2 seconds")
       yield* start(job("20 seconds behind"), -20_000)

@@ -45,13 +45,13 @@ describe("titan queue work", () => {
     Effect.gen(function*() {
       const { titan, url, work } = yield* setUp
       yield* work(`cat "\${TITAN_JOB_CHILDREN_FILE:--}"`)
-      const client = yield* Effect.acquireRelease(Effect.sync(() => connect({ endpoints: [url] })), (one) =>
-        Effect.promise(() => one.close()))
+      const client = yield* Effect.acquireRelease(
+        Effect.sync(() => connect({ endpoints: [url] })),
+        (one) => Effect.promise(() => one.close())
+      )
       const children = [{ payload: { a: 1 }, id: "first" }, { payload: "text" }]
       assert.deepStrictEqual(
-        yield* Effect.promise(() =>
-          client.queue("a").run("root", { id: "r", children })
-        ),
+        yield* Effect.promise(() => client.queue("a").run("root", { id: "r", children })),
         [{ a: 1 }, "text"]
       )
       assert.match((yield* titan("queue", "get", "a", "r")).stdout, /^child +a first completed$/m)
@@ -111,8 +111,10 @@ describe("titan queue work", () => {
       killed.process.kill("SIGKILL")
       yield* until(() => lines().includes("2"))
       assert.deepStrictEqual(lines(), ["1", "stopped", "2"])
-      const isCompleted = Effect.map(titan("queue", "get", "a", "job"), ({ stdout }) =>
-        /^state +completed$/m.test(stdout))
+      const isCompleted = Effect.map(
+        titan("queue", "get", "a", "job"),
+        ({ stdout }) => /^state +completed$/m.test(stdout)
+      )
       while (!(yield* isCompleted)) {
         yield* Effect.sleep(20)
       }

@@ -60,12 +60,16 @@ it.live(
         OTEL_TRACES_SAMPLER: "parentbased_always_off"
       }
       const telling = ["--log-format", "json", "--log-level", "debug", "--otlp-endpoint", endpoint]
-      const servers = yield* Effect.forEach(["n1", "n2"], (id) =>
-        Effect.flatMap(Titan.directory, (path) =>
-          Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...Titan.patient, ...telling], { env })))
-      const roles = Effect.forEach(urls, (url) =>
-        Effect.map(send(`${url}/metrics`), ({ body }) =>
-          body.toString()))
+      const servers = yield* Effect.forEach(
+        ["n1", "n2"],
+        (id) =>
+          Effect.flatMap(
+            Titan.directory,
+            (path) =>
+              Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...Titan.patient, ...telling], { env })
+          )
+      )
+      const roles = Effect.forEach(urls, (url) => Effect.map(send(`${url}/metrics`), ({ body }) => body.toString()))
       const leads = /titan_raft_role\{role="leader"\} 1/
       yield* Effect.forEach(servers, ({ printed }) => printed(/"listening"/))
       const metrics = yield* until(roles, (all) => all.some((text) => leads.test(text)))

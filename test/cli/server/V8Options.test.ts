@@ -26,7 +26,7 @@ const countCollections = (before: string): number => {
 }
 
 describe("a server that receives large values", () => {
-  it.runIf(isCi || process.versions.v8.startsWith("13.6."))("seldom looks through its whole heap", () => {
+  it.runIf(isCi || process.versions.v8.startsWith("14.6."))("seldom looks through its whole heap", () => {
     const without = countCollections("")
     assert.isAtLeast(without, 20)
     assert.isAtMost(2 * countCollections("configureV8()"), without)
@@ -45,7 +45,7 @@ const isOptimized = (before: string): boolean => {
 }
 
 describe("a server with few requests", () => {
-  it.runIf(isCi || process.versions.v8.startsWith("13.6."))("runs optimized code early", () => {
+  it.runIf(isCi || process.versions.v8.startsWith("14.6."))("runs optimized code early", () => {
     assert.deepStrictEqual([isOptimized(""), isOptimized("configureV8()")], [false, true])
   })
 })

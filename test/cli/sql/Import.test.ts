@@ -210,10 +210,13 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       assert.strictEqual((yield* sql("--export", file)).code, 3)
       const other = yield* Titan.runHere(["sql", "other", "--export", file, "--overwrite", "--endpoint", url])
       assert.include(other.stderr, "out.db was not written")
-      assert.deepStrictEqual([readFileSync(file, "utf8"), readdirSync(directory).toSorted()], ["mine", [
-        "n1",
-        "out.db"
-      ]])
+      assert.deepStrictEqual(
+        [readFileSync(file, "utf8"), readdirSync(directory).toSorted()],
+        ["mine", [
+          "n1",
+          "out.db"
+        ]]
+      )
       yield* Effect.promise(() => shop.migrate("create table t (v); insert into t values ('secret'), ('kept')"))
       yield* Effect.promise(() => shop.run("delete from t where v = 'secret' returning v"))
       assert.deepInclude(JSON.parse((yield* sql("--export", file, "--overwrite", "--json")).stdout), { file })

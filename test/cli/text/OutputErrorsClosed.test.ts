@@ -7,16 +7,13 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { execFile } from "node:child_process"
-import { join } from "node:path"
 import { send } from "../../layers/httpRequests.ts"
 import { directory, freePorts, mainPath, start } from "../titan.ts"
-
-const node = join(import.meta.dirname, "../../../node_modules/.bin/node")
 
 /** Runs a line of bash in which $TITAN runs the program. */
 const bash = (line: string, env: Record<string, string> = {}) =>
   Effect.callback<{ readonly code: unknown; readonly stdout: string; readonly stderr: string }>((resume) => {
-    const options = { env: { ...process.env, ...env, TITAN: `${node} ${mainPath}` } }
+    const options = { env: { ...process.env, ...env, TITAN: `${process.execPath} ${mainPath}` } }
     execFile(
       "bash",
       ["-c", line],

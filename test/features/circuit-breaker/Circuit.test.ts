@@ -145,8 +145,10 @@ describe("a circuit", () => {
   it.effect("does not record a call that outlasts the circuit's state", () =>
     Effect.gen(function*() {
       const circuit = LocalStates.make<Circuit>()
-      const admitted = Effect.map(circuit.change(admit(times)), (result) =>
-        "generation" in result ? result.generation : 0)
+      const admitted = Effect.map(
+        circuit.change(admit(times)),
+        (result) => "generation" in result ? result.generation : 0
+      )
       const old = yield* admitted
       yield* TestClock.adjust("2 hours")
       assert.notStrictEqual(yield* admitted, old)

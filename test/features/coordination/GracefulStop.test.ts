@@ -56,22 +56,22 @@ describe("a request to stop", () => {
     Effect.gen(function*() {
       const request = yield* Deferred.make<void>()
       const inner = finishWithin(undefined, (requested) => unlessRequested(requested, Effect.sleep("2 seconds")))
-      const outer = finishWithin("1 minute", (requested) =>
-        Effect.andThen(unlessRequested(requested, Effect.void), inner))
-      const waiting = finishWithin("1 minute", (requested) =>
-        unlessRequested(requested, Effect.never))
-      const fibers = yield* Effect.forEach([outer, waiting], (one) =>
-        Effect.forkChild(Effect.provideService(one, StopRequest, Deferred.await(request)), { startImmediately: true }))
+      const outer = finishWithin(
+        "1 minute",
+        (requested) => Effect.andThen(unlessRequested(requested, Effect.void), inner)
+      )
+      const waiting = finishWithin("1 minute", (requested) => unlessRequested(requested, Effect.never))
+      const fibers = yield* Effect.forEach(
+        [outer, waiting],
+        (one) =>
+          Effect.forkChild(Effect.provideService(one, StopRequest, Deferred.await(request)), { startImmediately: true })
+      )
       yield* TestClock.adjust("1 second")
       yield* Deferred.succeed(request, undefined)
       yield* TestClock.adjust("1 second")
-      const exits = fibers.map((fiber) =>
-        fiber.pollUnsafe()
-      )
+      const exits = fibers.map((fiber) => fiber.pollUnsafe())
       assert.deepStrictEqual(
-        exits.map((exit) =>
-          exit && Exit.isSuccess(exit)
-        ),
+        exits.map((exit) => exit && Exit.isSuccess(exit)),
         [true, false]
       )
     }))

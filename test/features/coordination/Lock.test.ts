@@ -181,13 +181,14 @@ describe("a queue for a lock", () => {
         subscribe: (request) => {
           // The first message tells that the watch has started.
           let messages = 0
-          return Stream.tap(subscribe?.(request) ?? Stream.empty, () =>
-            Effect.sync(() => woken += messages++ === 1 ? 1 : 0))
+          return Stream.tap(
+            subscribe?.(request) ?? Stream.empty,
+            () => Effect.sync(() => woken += messages++ === 1 ? 1 : 0)
+          )
         }
       })
       const first = yield* Effect.forkChild(
-        as(program())(Lock.withLock("hot", () =>
-          Effect.never))
+        as(program())(Lock.withLock("hot", () => Effect.never))
       )
       yield* TestClock.adjust("1 second")
       const waiting = Array.from({ length: 20 }, () => as(counting)(Lock.withLock("hot", () => Effect.void)))

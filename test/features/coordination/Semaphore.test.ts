@@ -51,17 +51,18 @@ describe("a semaphore", () => {
           () => Effect.sync(() => held -= take)
         )
         const results = yield* whileTimePasses(Effect.all(
-          Array.from({ length: 12 }, () =>
-            as(program())(Semaphore.withPermits("api", { permits, take }, () =>
-              work, { wait })).pipe(
+          Array.from(
+            { length: 12 },
+            () =>
+              as(program())(Semaphore.withPermits("api", { permits, take }, () => work, { wait })).pipe(
                 Effect.match({ onFailure: ({ _tag }) => _tag, onSuccess: () => "got" })
-              )),
+              )
+          ),
           { concurrency: "unbounded" }
         ))
         const fitting = Math.floor(permits / take)
         assert.deepStrictEqual(results.toSorted(), [
-          ...Array.from({ length: 12 - fitting }, () =>
-            "LockTimeout"),
+          ...Array.from({ length: 12 - fitting }, () => "LockTimeout"),
           ...Array.from({ length: fitting }, () => "got")
         ])
         assert.strictEqual(most, fitting * take)

@@ -170,10 +170,10 @@ describe("a scheduled run", () => {
       )
       yield* TestClock.adjust("20 seconds")
       const runs = yield* ask(CronJob.runs("print"))
-      assert.deepStrictEqual(runs.map(({ error, status }) => [status, error]), [["failed", "no paper"], [
-        "failed",
-        "no paper"
-      ]])
+      assert.deepStrictEqual(runs.map(({ error, status }) => [status, error]), [
+        ["failed", "no paper"],
+        ["failed", "no paper"]
+      ])
     }))
 
   it.effect("follows the schedule of the copy that has started last", () =>
@@ -187,11 +187,10 @@ describe("a scheduled run", () => {
       yield* TestClock.adjust("10 seconds")
       assert.deepStrictEqual(log, ["a 00:10 at 00:10", "a 00:15 at 00:15", "a 00:25 at 00:25"])
       const [job] = yield* ask(CronJob.list)
-      assert.deepStrictEqual([job?.name, job?.schedule, job?.next?.toISOString().slice(14, 19)], [
-        "tick",
-        "5/10 * * * * *",
-        "00:35"
-      ])
+      assert.deepStrictEqual(
+        [job?.name, job?.schedule, job?.next?.toISOString().slice(14, 19)],
+        ["tick", "5/10 * * * * *", "00:35"]
+      )
       const planned = yield* ask(CronJob.planned("tick", { limit: 2 }))
       assert.deepStrictEqual(planned.map((at) => at.toISOString().slice(14, 19)), ["00:35", "00:45"])
     }))

@@ -147,10 +147,11 @@ describe("when the clocks change, a schedule", () => {
       const cron = Cron.parseUnsafe("30 2 * * *", "Europe/Berlin", { onDstOverlap })
       return between(occurrencesOf(cron, undefined), "2026-10-24T12:00Z", "2026-10-25T12:00Z", 9)
     })
-    assert.deepStrictEqual(found, [["2026-10-25T00:30"], ["2026-10-25T01:30"], [
-      "2026-10-25T00:30",
-      "2026-10-25T01:30"
-    ]])
+    assert.deepStrictEqual(found, [
+      ["2026-10-25T00:30"],
+      ["2026-10-25T01:30"],
+      ["2026-10-25T00:30", "2026-10-25T01:30"]
+    ])
   })
 })
 

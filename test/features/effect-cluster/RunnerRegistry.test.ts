@@ -37,10 +37,11 @@ describe("the runner storage", () => {
         assert.strictEqual(yield* register("d:1"), 3)
         yield* storage.setRunnerHealth("b:1", false)
         yield* storage.setRunnerHealth("x:1", false)
-        assert.deepStrictEqual(yield* storage.getRunners, [["runner b:1", false], ["runner c:1", true], [
-          "runner d:1",
-          true
-        ]])
+        assert.deepStrictEqual(yield* storage.getRunners, [
+          ["runner b:1", false],
+          ["runner c:1", true],
+          ["runner d:1", true]
+        ])
       }))
     }))
 

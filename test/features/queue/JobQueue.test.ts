@@ -197,15 +197,15 @@ describe("a job queue", () => {
       const { queue, store } = yield* start
       const emails = yield* queue()
       const order = (id: string) =>
-        Effect.flatMap(emails.adding(`email ${id}`, { id }), (job) =>
-          store.txn(Txn.if(Txn.isMissing("order")).then(Txn.put("order", id), job)))
+        Effect.flatMap(
+          emails.adding(`email ${id}`, { id }),
+          (job) => store.txn(Txn.if(Txn.isMissing("order")).then(Txn.put("order", id), job))
+        )
       assert.deepInclude(yield* whileTimePasses(order("1")), { succeeded: true })
       assert.deepInclude(yield* whileTimePasses(order("2")), { succeeded: false })
       const waiting = yield* whileTimePasses(Stream.runCollect(emails.jobs("waiting")))
       assert.deepStrictEqual(
-        waiting.map(({ payload }) =>
-          payload
-        ),
+        waiting.map(({ payload }) => payload),
         ["email 1"]
       )
     }))
@@ -280,9 +280,11 @@ describe("a job queue", () => {
       yield* inBackground(
         Stream.runForEach(source.events, ({ id, type }) => Effect.sync(() => events.push(`${id} ${type}`)))
       )
-      yield* inBackground(worker.work((payload, { progress }) =>
-        Effect.andThen(progress(50), payload === "fails" ? Effect.fail("boom") : Effect.sleep(100))
-      ))
+      yield* inBackground(
+        worker.work((payload, { progress }) =>
+          Effect.andThen(progress(50), payload === "fails" ? Effect.fail("boom") : Effect.sleep(100))
+        )
+      )
       yield* TestClock.adjust("1 second")
       for (const id of ["a", "fails", "gone"]) {
         yield* whileTimePasses(source.add(id, { id, ...(id === "gone" ? { delay: "1 hour" } : {}) }))

@@ -3,15 +3,16 @@ import * as Effect from "effect/Effect"
 import * as Database from "../../../src/features/sql/Database.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
-const withShop = (
-  test: (shop: Database.Database, client: TestCluster.TestCluster["client"]) => Effect.Effect<void, unknown>
-) =>
-() =>
-  Effect.gen(function*() {
-    const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
-    const shop = Database.make(client, "shop")
-    yield* TestCluster.whileTimePasses(Effect.andThen(shop.migrate("create table t (v unique)"), test(shop, client)))
-  })
+const withShop =
+  (
+    test: (shop: Database.Database, client: TestCluster.TestCluster["client"]) => Effect.Effect<void, unknown>
+  ) =>
+  () =>
+    Effect.gen(function*() {
+      const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
+      const shop = Database.make(client, "shop")
+      yield* TestCluster.whileTimePasses(Effect.andThen(shop.migrate("create table t (v unique)"), test(shop, client)))
+    })
 
 const messageOf = <A>(effect: Effect.Effect<A, Database.SqlFailure>) =>
   Effect.map(Effect.flip(effect), (e) => e.message)

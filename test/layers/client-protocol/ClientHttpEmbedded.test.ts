@@ -128,10 +128,13 @@ describe("requests from the same moment", () => {
       const service = {
         ...node.service,
         readAll: ((queries, options) =>
-          Effect.map(readAll(queries, options), (answers) =>
-            answers.map((answer, i) =>
-              queries[i]?.[0] === 99 ? Effect.runSyncExit(Effect.die(new Error("cannot be divided"))) : answer
-            ))) as typeof readAll
+          Effect.map(
+            readAll(queries, options),
+            (answers) =>
+              answers.map((answer, i) =>
+                queries[i]?.[0] === 99 ? Effect.runSyncExit(Effect.die(new Error("cannot be divided"))) : answer
+              )
+          )) as typeof readAll
       }
       const url = yield* FakeNode.serve(
         { ...node, service },
@@ -188,9 +191,10 @@ describe("the membership", () => {
       const answers = {
         propose: (commands: ReadonlyArray<unknown>) => each(commands, () => Effect.succeed(Uint8Array.of(1)))
       }
-      const { asked, client } = yield* connected({
-        a: () => isAUp ? { ...answers, status } : new Unreachable({ reason: "gone" })
-      }, { endpoints: ["a"] })
+      const { asked, client } = yield* connected(
+        { a: () => isAUp ? { ...answers, status } : new Unreachable({ reason: "gone" }) },
+        { endpoints: ["a"] }
+      )
       yield* client.propose(Uint8Array.of(1))
       yield* TestClock.adjust(1)
       isAUp = false

@@ -120,12 +120,15 @@ describe("snapshots on demand", () => {
   it.effect("are requested from every configured server, each with its own result, and the client waits for a slow one", () =>
     Effect.gen(function*() {
       const snapshot = { snapshotIndex: 5, snapshotTerm: 1, sizeBytes: 9, tookMs: 3000 }
-      const { client } = yield* connected({
-        slow: () => ({ takeSnapshot: Effect.delay(Effect.succeed(snapshot), 3000) }),
-        stopping: () => ({ takeSnapshot: Effect.fail(new Stopped()) }),
-        silent: () => ({}),
-        down: () => new Unreachable({ reason: "refused" })
-      }, { attemptMs: 100, deadlineMs: 5000 })
+      const { client } = yield* connected(
+        {
+          slow: () => ({ takeSnapshot: Effect.delay(Effect.succeed(snapshot), 3000) }),
+          stopping: () => ({ takeSnapshot: Effect.fail(new Stopped()) }),
+          silent: () => ({}),
+          down: () => new Unreachable({ reason: "refused" })
+        },
+        { attemptMs: 100, deadlineMs: 5000 }
+      )
       const [slow, stopping, silent, down] = yield* inTestTime(client.takeSnapshots)
       assert.deepStrictEqual(slow, { _tag: "Taken", url: "slow", snapshot })
       assert.deepInclude(stopping, { _tag: "Failed", url: "stopping" })

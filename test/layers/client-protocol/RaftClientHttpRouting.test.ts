@@ -126,10 +126,13 @@ describe("a write that was certainly not applied is retried", () => {
 
   it.effect("DiskFull: the leader of that time is asked again after a pause; at the deadline this is the error", () =>
     Effect.gen(function*() {
-      const { asked, client } = yield* scripted({
-        a: (count) => Effect.fail(count === 1 ? new DiskFull() : new Redirected({ leader: "b", url: "b" })),
-        b: (count) => count === 1 ? Effect.succeed(done) : Effect.fail(new DiskFull())
-      }, { deadlineMs: 2000 })
+      const { asked, client } = yield* scripted(
+        {
+          a: (count) => Effect.fail(count === 1 ? new DiskFull() : new Redirected({ leader: "b", url: "b" })),
+          b: (count) => count === 1 ? Effect.succeed(done) : Effect.fail(new DiskFull())
+        },
+        { deadlineMs: 2000 }
+      )
       const first = yield* Effect.forkChild(client.propose(command))
       yield* TestClock.adjust(25)
       assert.deepStrictEqual(yield* Fiber.join(first), done)

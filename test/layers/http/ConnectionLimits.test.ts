@@ -89,12 +89,15 @@ describe("more connections of clients than a server takes", () => {
     Effect.gen(function*() {
       const { connections, url } = yield* serving({ clientsMax: 1, reserve: 4 })
       yield* connect(url)
-      const ends = yield* Effect.forEach([1, 2, 3], (n) =>
-        Effect.tap(connect(url), () =>
-          until("it is there", () =>
-            connections.counts.surplus + connections.counts.refused === n)))
-      yield* until("two are left", () =>
-        connections.counts.surplus === 2)
+      const ends = yield* Effect.forEach(
+        [1, 2, 3],
+        (n) =>
+          Effect.tap(
+            connect(url),
+            () => until("it is there", () => connections.counts.surplus + connections.counts.refused === n)
+          )
+      )
+      yield* until("two are left", () => connections.counts.surplus === 2)
       assert.strictEqual(yield* ends[0]?.closed ?? Effect.succeed("?"), "")
       assert.deepStrictEqual(ends.map((end) => end.isClosed()), [true, false, false])
       assert.strictEqual(connections.counts.refused, 1)

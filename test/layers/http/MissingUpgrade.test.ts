@@ -57,13 +57,13 @@ describe("a proxy that removes the header Upgrade", () => {
       const server = createServer((_, response) => void response.writeHead(426).end())
       const target = yield* Effect.acquireRelease(
         Effect.callback<string>((resume) =>
-          void server.listen(0, "127.0.0.1", () =>
-            resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)))
-        ),
-        () =>
-          Effect.sync(() =>
-            void server.close().closeAllConnections()
+          void server.listen(
+            0,
+            "127.0.0.1",
+            () => resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
           )
+        ),
+        () => Effect.sync(() => void server.close().closeAllConnections())
       )
       const { url } = yield* plainProxy(target)
       const hello = { protocolVersion: PeerRpc.protocolVersion, clusterId: "c", from: "n1", to: "n2" }

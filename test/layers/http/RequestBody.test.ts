@@ -7,13 +7,16 @@ import * as RequestBody from "../../../src/layers/http/RequestBody.ts"
 const slowRequest = (bytes: Uint8Array, headers: Record<string, string>) => {
   const piece = new Uint8Array(1)
   let at = 0
-  const body = new ReadableStream<Uint8Array>({
-    pull: (controller) => {
-      if (at === bytes.length) return controller.close()
-      piece[0] = bytes[at++] ?? 0
-      controller.enqueue(piece)
-    }
-  }, { highWaterMark: 0 })
+  const body = new ReadableStream<Uint8Array>(
+    {
+      pull: (controller) => {
+        if (at === bytes.length) return controller.close()
+        piece[0] = bytes[at++] ?? 0
+        controller.enqueue(piece)
+      }
+    },
+    { highWaterMark: 0 }
+  )
   const init: RequestInit & { readonly duplex: "half" } = { method: "PUT", headers, body, duplex: "half" }
   return HttpServerRequest.fromWeb(new Request("http://127.0.0.1/", init))
 }

@@ -187,10 +187,13 @@ for (const [kind, layer] of layers) {
 }
 
 describe("connections to /raft over TLS", () => {
-  const upgrades = [["a WebSocket", websocket], ["frames", {
-    connection: "Upgrade",
-    upgrade: PeerFrames.protocol
-  }]] as const
+  const upgrades = [
+    ["a WebSocket", websocket],
+    ["frames", {
+      connection: "Upgrade",
+      upgrade: PeerFrames.protocol
+    }]
+  ] as const
 
   for (const [what, headers] of upgrades) {
     it.live(`are refused for ${what} without a certificate of the cluster's CA, with the reason`, () =>
@@ -201,10 +204,10 @@ describe("connections to /raft over TLS", () => {
           tls: tlsOf("n2")
         })
         const without = yield* asked(url, headers)
-        assert.deepStrictEqual([without.status, without.text], [
-          403,
-          "only servers of the cluster may connect: it has no certificate\n"
-        ])
+        assert.deepStrictEqual(
+          [without.status, without.text],
+          [403, "only servers of the cluster may connect: it has no certificate\n"]
+        )
         const foreign = yield* asked(url, headers, credentials("n1", "other"))
         assert.strictEqual(foreign.status, 403)
         assert.include(foreign.text, "not from a CA that is trusted here")

@@ -60,7 +60,7 @@ const speak = (url: string, ...pieces: ReadonlyArray<Uint8Array>) =>
   Effect.callback<Buffer>((resume) => {
     const answer: Array<Buffer> = []
     const socket = Net.connect(Number(new URL(url).port), "127.0.0.1")
-    socket.on("data", (data) => void answer.push(data)).on("error", () => {})
+    socket.on("data", (data: Buffer) => void answer.push(data)).on("error", () => {})
     socket.on("close", () => resume(Effect.succeed(Buffer.concat(answer))))
     socket.setTimeout(3000, () => socket.destroy())
     socket.write(`GET /raft HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: ${PeerFrames.protocol}\r\n\r\n`)
@@ -108,7 +108,7 @@ const called = (
 }
 
 describe("a bare connection", () => {
-  it.live("turns off Nagle's algorithm once it is open, which Node 22 forgets with TLS", () =>
+  it.live("turns off Nagle's algorithm once it is open", () =>
     Effect.gen(function*() {
       const n2 = yield* Effect.flatMap(cluster(), ({ start }) => start("n2"))
       const ports: Array<number | undefined> = []

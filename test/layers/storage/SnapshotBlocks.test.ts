@@ -96,8 +96,10 @@ describe("a storage that verifies blocks", () => {
           assert.isUndefined(damage)
           assert.strictEqual(yield* lastOf(storage, 3), "789")
           let text = ""
-          const reading = Stream.runForEach(yield* contentOf(storage), (piece) =>
-            Effect.sync(() => void (text += Buffer.from(piece).toString())))
+          const reading = Stream.runForEach(
+            yield* contentOf(storage),
+            (piece) => Effect.sync(() => void (text += Buffer.from(piece).toString()))
+          )
           assert.strictEqual((yield* Effect.flip(reading)).reason, "Corrupt")
           assert.isTrue(text.length > blockBytes && text.length < 2 * blockBytes && state.startsWith(text))
           assert.include(yield* checked(storage), `damaged at byte ${2 * blockBytes}`)

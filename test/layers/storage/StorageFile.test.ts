@@ -138,10 +138,10 @@ describe("StorageFile", () => {
         const header = yield* Segment.readHeader(path)
         const found = Record.decode(yield* Segment.readAll(path, header), Segment.headerBytes, header.mark)
         const { configuration, hardState } = found._tag === "Whole" ? found.parts : assert.fail(found.problem)
-        assert.deepStrictEqual({ configuration, hardState }, {
-          configuration: initial,
-          hardState: { term: 1, votedFor: "n3" }
-        })
+        assert.deepStrictEqual(
+          { configuration, hardState },
+          { configuration: initial, hardState: { term: 1, votedFor: "n3" } }
+        )
       }
     }))
 
@@ -197,10 +197,10 @@ describe("StorageFile", () => {
         restore(directory, new Map([...after, ...[...before].filter(([name]) => back.includes(name))]))
         const { entries, hardState, prev } = yield* reopen(layerOf(directory))
         assert.deepStrictEqual(plain(entries), plain([entryAt(1, 7, 500), entryAt(1, 8, 500)]))
-        assert.deepStrictEqual({ hardState, prev }, {
-          hardState: { term: 8, votedFor: "n2" },
-          prev: { term: 1, index: 6 }
-        })
+        assert.deepStrictEqual(
+          { hardState, prev },
+          { hardState: { term: 8, votedFor: "n2" }, prev: { term: 1, index: 6 } }
+        )
         assert.deepStrictEqual([...imageOf(directory).keys()], [...after.keys()])
       }
     }))

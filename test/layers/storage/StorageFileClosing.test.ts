@@ -152,13 +152,14 @@ describe("StorageFile, after a power loss during a rotation", () => {
   it.live("still has them after a second power loss during the repair", () =>
     Effect.gen(function*() {
       const directory = yield* memoryDirectory
-      const image = yield* session(layerOf(directory), (storage) =>
-        Effect.map(put(1, 2)(storage), () => imageOf(directory)))
+      const image = yield* session(
+        layerOf(directory),
+        (storage) => Effect.map(put(1, 2)(storage), () => imageOf(directory))
+      )
       const [first = "", second = "", ...rest] = segmentsOf(image)
       assert.deepStrictEqual(rest, [])
       const torn = changed(
-        changed(image, second, (file) =>
-          void file.fill(0, 4096)),
+        changed(image, second, (file) => void file.fill(0, 4096)),
         first,
         (file) => void file.fill(0, closingAt + 9, 4096)
       )

@@ -78,17 +78,20 @@ describe("StorageFile, with a torn tail", () => {
     Effect.gen(function*() {
       const { directory } = yield* crashed
       yield* session(layerOf(directory), (storage) => storage.persist(writeOf([entryAt(2, 7, 40)])))
-      const image = yield* session(layerOf(directory), (storage) =>
-        Effect.as(storage.persist(writeOf(entriesOf(3, 8, 9, 900))), imageOf(directory)).pipe(Effect.map(() =>
-          imageOf(directory)
-        )))
+      const image = yield* session(
+        layerOf(directory),
+        (storage) =>
+          Effect.as(storage.persist(writeOf(entriesOf(3, 8, 9, 900))), imageOf(directory)).pipe(
+            Effect.map(() => imageOf(directory))
+          )
+      )
       const [name, bytes] = [...image].at(-1) ?? assert.fail("no file")
       const start = recordsOf(bytes).at(-1) ?? 0
-      const end = bytes.findLastIndex((byte) =>
-        byte !== 0
-      ) + 1
-      const sectors = Array.from({ length: Math.ceil(end / 512) - Math.floor(start / 512) }, (_, i) =>
-        Math.floor(start / 512) + i)
+      const end = bytes.findLastIndex((byte) => byte !== 0) + 1
+      const sectors = Array.from(
+        { length: Math.ceil(end / 512) - Math.floor(start / 512) },
+        (_, i) => Math.floor(start / 512) + i
+      )
       assert.isAbove(sectors.length, 3)
       for (let missing = 1; missing < 2 ** sectors.length; missing++) {
         restore(

@@ -76,8 +76,10 @@ describe("a server's directory from an earlier version of Titan", () => {
           summary: { keys: 1, revision: 2, sessions: 1 }
         })
         const next = { term: 7, index: entries.length + 1, payload: { _tag: "Noop" as const } }
-        yield* opened(directory, (storage) =>
-          Effect.andThen(storage.recover(Configuration.unknown), storage.persist(writeOf([next]))))
+        yield* opened(
+          directory,
+          (storage) => Effect.andThen(storage.recover(Configuration.unknown), storage.persist(writeOf([next])))
+        )
         assert.deepStrictEqual((yield* recovered(directory)).entries.at(-1), next)
       }))
   }
@@ -95,8 +97,10 @@ describe("a log that has raised the feature level", () => {
       const directory = yield* temporaryDirectory
       restore(directory, imageOf(Path.join(fixtures, "server-2")))
       const writing = (entries: ReadonlyArray<Entry>) =>
-        opened(directory, (storage) =>
-          Effect.andThen(storage.recover(Configuration.unknown), storage.persist(writeOf(entries))))
+        opened(
+          directory,
+          (storage) => Effect.andThen(storage.recover(Configuration.unknown), storage.persist(writeOf(entries)))
+        )
       yield* writing([{ term: 7, index: 7, payload: { _tag: "Noop" } }])
       assert.deepStrictEqual(versionsIn(directory), [3, 3])
       yield* writing([{ term: 7, index: 8, payload: { _tag: "Level", level: 1 } }])
@@ -106,9 +110,7 @@ describe("a log that has raised the feature level", () => {
       yield* writing([{ term: 7, index: 10, payload: large }])
       assert.deepStrictEqual(versionsIn(directory).slice(0, 3), [3, 4, 4])
       assert.deepStrictEqual(
-        (yield* recovered(directory)).entries.map(({ index }) =>
-          index
-        ),
+        (yield* recovered(directory)).entries.map(({ index }) => index),
         [3, 4, 5, 6, 7, 8, 9, 10]
       )
     }))

@@ -94,10 +94,11 @@ describe("StorageFile, when its disk is full", () => {
             Effect.scoped(Effect.gen(function*() {
               const { free } = yield* filled(storage)
               yield* receive(storage, incoming)
-              const write = writeOf([entryAt(3, 10, sizeBytes)], { term: 3, votedFor: undefined }, {
-                snapshot: incoming.snapshot,
-                keepsLog: false
-              })
+              const write = writeOf(
+                [entryAt(3, 10, sizeBytes)],
+                { term: 3, votedFor: undefined },
+                { snapshot: incoming.snapshot, keepsLog: false }
+              )
               const installing = yield* Effect.forkChild(storage.persist(write))
               yield* Effect.sleep(100)
               yield* free
@@ -157,10 +158,11 @@ describe("StorageFile, when its disk is full", () => {
           Effect.scoped(Effect.gen(function*() {
             const { free } = yield* filled(storage)
             assert.isUndefined(yield* receive(storage, incoming))
-            const write = writeOf([entryAt(3, 10, 6000)], { term: 3, votedFor: undefined }, {
-              snapshot: incoming.snapshot,
-              keepsLog: false
-            })
+            const write = writeOf(
+              [entryAt(3, 10, 6000)],
+              { term: 3, votedFor: undefined },
+              { snapshot: incoming.snapshot, keepsLog: false }
+            )
             const waiting = yield* Effect.forkChild(storage.persist(write))
             yield* storage.compact({ prev: idOf(0, 0), configuration: initial })
             assert.deepStrictEqual(names(), ["000000000000009-3.received"])

@@ -43,8 +43,10 @@ describe("the data of a server", () => {
     withLog((lines) =>
       Effect.gen(function*() {
         const directory = Path.join(yield* temporaryDirectory, "data")
-        const warnings = Effect.map(Queue.clear(lines), (all) =>
-          all.filter(({ level, text }) => level === "Warn" && !isStrain(text)).map(({ text }) => text))
+        const warnings = Effect.map(
+          Queue.clear(lines),
+          (all) => all.filter(({ level, text }) => level === "Warn" && !isStrain(text)).map(({ text }) => text)
+        )
         yield* used(directory)
         assert.deepStrictEqual(yield* warnings, [])
         Fs.chmodSync(directory, 0o750)
@@ -71,8 +73,8 @@ const opened = (directory: string): Effect.Effect<string> => {
     const StorageFile = await import(${JSON.stringify(source)})
     if (${isRoot}) process.setgroups([]), process.setgid(${nobody}), process.setuid(${nobody})
     const layer = StorageFile.layer({ directory: ${
-    JSON.stringify(directory)
-  }, clusterId: "c1", nodeId: "n1", segmentBytes: 5120 })
+      JSON.stringify(directory)
+    }, clusterId: "c1", nodeId: "n1", segmentBytes: 5120 })
     const recovered = Effect.flatMap(Storage, (storage) => storage.recover(unknown)).pipe(Effect.provide(layer), Effect.scoped)
     console.log(await Effect.runPromise(Effect.match(recovered, {
       onSuccess: ({ entries }) => "opened, with " + entries.length + " entries",

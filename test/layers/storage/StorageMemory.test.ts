@@ -15,8 +15,10 @@ storageContract("StorageMemory", harness, 100)
 describe("StorageMemory", () => {
   it.effect("reports the identity of its disk", () =>
     Effect.gen(function*() {
-      const identity = yield* session(StorageMemory.layer({ disk: makeDisk() }), (storage) =>
-        Effect.succeed(storage.identity))
+      const identity = yield* session(
+        StorageMemory.layer({ disk: makeDisk() }),
+        (storage) => Effect.succeed(storage.identity)
+      )
       assert.deepInclude(identity, { clusterId: "c1", nodeId: "n1" })
     }))
 

@@ -42,12 +42,15 @@ describe("a guarded node", () => {
   it.effect("fails only the request at which the state machine throws", () =>
     Effect.gen(function*() {
       const defect = new Error("a defect of the machine")
-      const node = guarded({ name: "a", role: "write" }, {
-        roleFor: (_, [first]) => {
-          if (first === 1) throw defect
-          return "write"
+      const node = guarded(
+        { name: "a", role: "write" },
+        {
+          roleFor: (_, [first]) => {
+            if (first === 1) throw defect
+            return "write"
+          }
         }
-      })
+      )
       assert.deepStrictEqual(yield* node.proposeAll(requests(0, 1, 2).map(asked)), [
         Exit.succeed(Uint8Array.of(0)),
         Exit.die(defect),

@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { CamelCasePlugin, type Generated, Kysely, type Migration, Migrator, sql } from "kysely"
+import { CamelCasePlugin, type Generated, Kysely, sql } from "kysely"
+import { type Migration, Migrator } from "kysely/migration"
 import { TitanDialect, transaction, transactionOf } from "../../../src/promise/sql/Kysely.ts"
 import { elsewhere, failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 

@@ -115,11 +115,7 @@ describe("a follower's HTTP API", () => {
         socket.destroy()
       })
       const reply = yield* put((yield* followerOf(yield* listen(broken))).url)
-      assert.deepStrictEqual([reply.status, json(reply), asked], [
-        504,
-        outcomeUnknown,
-        1
-      ])
+      assert.deepStrictEqual([reply.status, json(reply), asked], [504, outcomeUnknown, 1])
     }))
 
   it.live("says that the leader must be upgraded if it lacks the routes of machines", () =>
@@ -138,12 +134,15 @@ describe("a follower's HTTP API", () => {
       const call = (session = {}) => send(`${url}/v1/machines/door/Enter`, "POST", bytes("{}"), session)
 
       const reply = yield* call()
-      assert.deepStrictEqual([reply.status, json(reply)], [404, {
-        _tag: "NotFound",
-        message: "the leader n1 has no routes for machines, which need Titan 0.6.0 or later; "
-          + "upgrade n1, or make an upgraded server the leader with titan transfer-leader",
-        outcome: "not-applied"
-      }])
+      assert.deepStrictEqual(
+        [reply.status, json(reply)],
+        [404, {
+          _tag: "NotFound",
+          message: "the leader n1 has no routes for machines, which need Titan 0.6.0 or later; "
+            + "upgrade n1, or make an upgraded server the leader with titan transfer-leader",
+          outcome: "not-applied"
+        }]
+      )
       assert.include(json(yield* call({ "titan-session": "7", "titan-sequence": "3" })), { outcome: "unknown" })
       message = "door has no procedure Enter"
       const other = yield* call()
@@ -165,23 +164,22 @@ describe("a follower's HTTP API", () => {
       const { url } = yield* Effect.provideService(followerOf(leader.url), MemberRequests.OnConnection, (socket) => {
         if (++asked === 1) socket.destroy()
       })
-      assert.deepStrictEqual([json(yield* put(url)), json(yield* put(url)), asked], [
-        { revision: 1 },
-        { revision: 2 },
-        2
-      ])
+      assert.deepStrictEqual(
+        [json(yield* put(url)), json(yield* put(url)), asked],
+        [{ revision: 1 }, { revision: 2 }, 2]
+      )
     }))
 
   it.live("shares a connection to the leader only between requests with the same token", () =>
     Effect.gen(function*() {
       const leader = Http.createServer(({ socket }, response) => response.end(String(socket.remotePort)))
       const { url } = yield* followerOf(yield* listen(leader))
-      const ports = yield* Effect.forEach(["a", "b", "a", "b"], (name) =>
-        Effect.map(put(url, { authorization: `Bearer ${name}` }), json))
+      const ports = yield* Effect.forEach(
+        ["a", "b", "a", "b"],
+        (name) => Effect.map(put(url, { authorization: `Bearer ${name}` }), json)
+      )
       assert.deepStrictEqual(
-        ports.map((port) =>
-          ports.indexOf(port)
-        ),
+        ports.map((port) => ports.indexOf(port)),
         [0, 1, 0, 1]
       )
     }))

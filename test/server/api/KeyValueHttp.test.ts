@@ -108,14 +108,17 @@ describe("lists", () => {
       const { url } = yield* start()
       for (const key of ["p/1", "p/2", "p/3", "q"]) yield* send(`${url}${keyPath(key)}`, "PUT", bytes(key))
       const first = yield* send(`${url}/v1/kv?prefix=p%2F&limit=2`)
-      assert.deepStrictEqual([first.status, json(first)], [200, {
-        items: [
-          { key: "p/1", value: Buffer.from("p/1").toString("base64"), revision: 1 },
-          { key: "p/2", value: Buffer.from("p/2").toString("base64"), revision: 2 }
-        ],
-        revision: 4,
-        more: true
-      }])
+      assert.deepStrictEqual(
+        [first.status, json(first)],
+        [200, {
+          items: [
+            { key: "p/1", value: Buffer.from("p/1").toString("base64"), revision: 1 },
+            { key: "p/2", value: Buffer.from("p/2").toString("base64"), revision: 2 }
+          ],
+          revision: 4,
+          more: true
+        }]
+      )
       const second = json(yield* send(`${url}/v1/kv?prefix=p/&limit=2&after=p%2F2`)) as {
         items: Array<{ key: string }>
       }

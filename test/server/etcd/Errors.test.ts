@@ -6,9 +6,8 @@ import { Malformed } from "../../../src/services/machine/encoding/Reply.ts"
 it("clients send a request again if only upgraded servers know it", () => {
   const codeOf = (reason: "TooNew" | "Unreadable" | "Failed") =>
     Errors.from(new Malformed({ message: "not applied", reason })).code
-  assert.deepStrictEqual([codeOf("TooNew"), codeOf("Unreadable"), codeOf("Failed")], [
-    Errors.codes.unavailable,
-    Errors.codes.unavailable,
-    Errors.codes.invalidArgument
-  ])
+  assert.deepStrictEqual(
+    [codeOf("TooNew"), codeOf("Unreadable"), codeOf("Failed")],
+    [Errors.codes.unavailable, Errors.codes.unavailable, Errors.codes.invalidArgument]
+  )
 })

@@ -59,7 +59,7 @@ const post = (session: Http2.ClientHttp2Session, path: string, body: Buffer) =>
     let headers = {}
     const add = (more: object) => headers = { ...headers, ...more }
     const stream = session.request({ ":method": "POST", ":path": path }).on("response", add).on("trailers", add)
-    stream.on("data", (part) => parts.push(part)).on("error", (error) => resume(Effect.fail(error)))
+    stream.on("data", (part: Buffer) => parts.push(part)).on("error", (error) => resume(Effect.fail(error)))
     stream.on("end", () => resume(Effect.succeed({ body: Buffer.concat(parts), headers }))).end(body)
   })
 
@@ -202,7 +202,7 @@ const exchange = (port: number, last: number, ...sent: ReadonlyArray<Buffer>) =>
   Effect.callback<ReadonlyArray<{ readonly type: number; readonly payload: Buffer }>>((resume) => {
     let received = Buffer.alloc(0)
     const socket = Net.connect(port, "127.0.0.1", () => socket.write(Buffer.concat(sent)))
-    socket.on("error", () => {}).on("data", (more) => {
+    socket.on("error", () => {}).on("data", (more: Buffer) => {
       received = Buffer.concat([received, more])
       const frames = []
       for (let at = 0; received.length >= at + 9;) {

@@ -192,9 +192,10 @@ describe("libSQL with tokens", { tags: "slow" }, () => {
         schedule: Schedule.spaced(50)
       })
       yield* Effect.promise(async () => {
-        assert.deepStrictEqual([await revoked.codes("commit"), await reduced.codes("commit")], [["401"], [
-          "SQLITE_AUTH"
-        ]])
+        assert.deepStrictEqual(
+          [await revoked.codes("commit"), await reduced.codes("commit")],
+          [["401"], ["SQLITE_AUTH"]]
+        )
         assert.strictEqual(await stored(), "1")
       })
     }))

@@ -15,16 +15,19 @@ describe("the requests of a stream", { tags: "slow" }, () => {
     const requests = [execute(insert(7)), execute("selec"), select, { type: "close" }, execute(insert(8))]
     const { results = [], ...reply } = await stream.pipeline(requests, version)
     assert.deepStrictEqual(results.map(codeOf), ["ok", "SQLITE_ERROR", "ok", "ok", "STREAM_CLOSED"])
-    assert.deepStrictEqual<unknown>([results[0]?.response, results[2]?.response?.result, results[3]], [
-      { type: "execute", result: { cols: [], rows: [], affected_row_count: 1, last_insert_rowid: "1" } },
-      {
-        cols: [{ name: "id", decltype: "INTEGER" }, { name: "w", decltype: null }],
-        rows: [[integer(1), integer(8)]],
-        affected_row_count: 0,
-        last_insert_rowid: null
-      },
-      { type: "ok", response: { type: "close" } }
-    ])
+    assert.deepStrictEqual<unknown>(
+      [results[0]?.response, results[2]?.response?.result, results[3]],
+      [
+        { type: "execute", result: { cols: [], rows: [], affected_row_count: 1, last_insert_rowid: "1" } },
+        {
+          cols: [{ name: "id", decltype: "INTEGER" }, { name: "w", decltype: null }],
+          rows: [[integer(1), integer(8)]],
+          affected_row_count: 0,
+          last_insert_rowid: null
+        },
+        { type: "ok", response: { type: "close" } }
+      ]
+    )
     assert.deepStrictEqual<unknown>([reply, stream.baton], [{ status: 200, base_url: null }, null])
     assert.strictEqual(await stored(), "7")
     assert.isTrue((await fetch(`${stream.url}/${version}`)).ok)
@@ -105,10 +108,10 @@ describe("the requests of a stream", { tags: "slow" }, () => {
     assert.deepInclude(await described("explain select 1"), { is_explain: true })
     assert.deepInclude(await described("commit"), { params: [], cols: [] })
     assert.strictEqual(codeOf(await stream.send({ type: "describe", sql: "select x" })), "SQLITE_ERROR")
-    assert.deepStrictEqual([await stream.rows("select v from t"), await stream.isAutocommit()], [
-      "",
-      first.length === 0
-    ])
+    assert.deepStrictEqual(
+      [await stream.rows("select v from t"), await stream.isAutocommit()],
+      ["", first.length === 0]
+    )
     await stream.send({ type: "close" })
   })
 

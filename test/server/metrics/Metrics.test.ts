@@ -149,11 +149,11 @@ describe("GET /metrics", () => {
         ...node.status,
         limits: [{ name: "store-bytes", used: 5, max: 100 }],
         certificates: [{ name: "ca", validUntilMs: 1_700_000_000_000 }],
-        peers: [{ ...peer, id: "n2", version: "0.2.0", copy }, { ...peer, id: "n3" }, {
-          ...peer,
-          id: "n4",
-          problem: "Silent"
-        }]
+        peers: [
+          { ...peer, id: "n2", version: "0.2.0", copy },
+          { ...peer, id: "n3" },
+          { ...peer, id: "n4", problem: "Silent" }
+        ]
       }
       const seen = yield* scrape(url)
       assert.deepInclude(seen, {

@@ -336,10 +336,11 @@ describe("TLS and token files that change while a server runs", () => {
       const shop = Tokens.create("shop", "write")
       write("tokens", `${shop.token}\n`)
       for (
-        const [tokens, says] of [[shop.token, "the path"], [shop.line, "the path"], [
-          path("tokens"),
-          "a client's token"
-        ]] as const
+        const [tokens, says] of [
+          [shop.token, "the path"],
+          [shop.line, "the path"],
+          [path("tokens"), "a client's token"]
+        ] as const
       ) {
         const { message } = yield* Effect.flip(Security.open(clusterOf("127.0.0.1:7101"), { tokens }))
         assert.include(message, says)

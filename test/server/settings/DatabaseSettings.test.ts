@@ -123,11 +123,11 @@ describe("the databases of a server", () => {
 
   it("need a Node whose SQLite computes what the other servers do", () => {
     const sqlite = "3.53.0"
-    for (const node of ["24.16.0", "26.1.0", "27.0.0"]) assert.isUndefined(runtimeProblem({ node, sqlite }))
-    for (const node of ["22.24.0", "24.15.0", "25.9.0", "26.0.0"]) {
+    for (const node of ["26.1.0", "27.0.0"]) assert.isUndefined(runtimeProblem({ node, sqlite }))
+    for (const node of ["24.21.0", "25.9.0", "26.0.0"]) {
       assert.include(runtimeProblem({ node, sqlite }), `this is Node ${node}`)
     }
-    assert.include(runtimeProblem({ node: "24.16.0", sqlite: "3.46.1" }), "lacks SQLite 3.53")
+    assert.include(runtimeProblem({ node: "26.1.0", sqlite: "3.46.1" }), "lacks SQLite 3.53")
     assert.include(runtimeProblem({ node: "26.1.0", bun: "1.3.0" }), "this is Bun 1.3.0")
     assert.include(runtimeProblem({ node: "26.1.0", deno: "2.5.0" }), "this is Deno 2.5.0")
   })

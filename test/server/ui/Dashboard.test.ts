@@ -110,10 +110,10 @@ it.live("lists and changes only the queues and scheduled jobs of a limited token
       await vi.waitUntil(async () => (await titan.cron.list()).length === 2, { timeout: 60_000 })
       const { jobs }: ScheduledJobs = JSON.parse((await send("jobs"))[1])
       assert.deepStrictEqual(jobs.map(({ name }) => name), ["report"])
-      assert.deepStrictEqual([(await send("jobs/runs?name=report"))[0], (await send("jobs/runs?name=secret"))[0]], [
-        200,
-        403
-      ])
+      assert.deepStrictEqual(
+        [(await send("jobs/runs?name=report"))[0], (await send("jobs/runs?name=secret"))[0]],
+        [200, 403]
+      )
       for (const change of ["pause", "resume", "run", "delete"]) {
         const statusAt = async (name: string) => (await send(`jobs/${change}`, { name }))[0]
         assert.deepStrictEqual([await statusAt("report"), await statusAt("secret")], [200, 403], change)

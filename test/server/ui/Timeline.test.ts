@@ -55,11 +55,10 @@ it("replaces a candidate by the leader, and a return by its reason, when events 
     for (const { id, text } of timeline.since(sequence)) shown.set(id, text)
     sequence = timeline.sequence
   }
-  assert.deepStrictEqual([...shown.values()], [
-    "n1, the leader, stopped answering",
-    "n2 was elected and leads",
-    "n1 has started again and is back"
-  ])
+  assert.deepStrictEqual(
+    [...shown.values()],
+    ["n1, the leader, stopped answering", "n2 was elected and leads", "n1 has started again and is back"]
+  )
 })
 
 it("says that there is no leader only if that lasts", () => {

@@ -134,8 +134,10 @@ describe("a decorator of the storage", () => {
     Effect.gen(function*() {
       const { lines, sent, whole } = yield* catchUp((storage) => ({
         ...writing(flipped)(storage),
-        openSnapshot: Effect.map(storage.openSnapshot, (one) =>
-          one && { ...one, read: (offset, length) => Effect.map(one.read(offset, length), flipped) })
+        openSnapshot: Effect.map(
+          storage.openSnapshot,
+          (one) => one && { ...one, read: (offset, length) => Effect.map(one.read(offset, length), flipped) }
+        )
       }))
       assert.isTrue(sent.equals(flipped(whole)))
       assert.include(lines[0], "read of openSnapshot")
@@ -146,14 +148,14 @@ describe("a decorator of the storage", () => {
       const { lines, reads } = yield* catchUp((storage) => ({
         ...storage,
         saveSnapshot: (of, content) => storage.saveSnapshot(of, Stream.map(content, identity)),
-        openSnapshot: Effect.map(storage.openSnapshot, (one) =>
-          one && { ...one, content: Stream.map(one.content, identity) })
+        openSnapshot: Effect.map(
+          storage.openSnapshot,
+          (one) => one && { ...one, content: Stream.map(one.content, identity) }
+        )
       }))
       assert.strictEqual(reads, 16)
       assert.deepEqual(
-        lines.map((line) =>
-          /content of (\w+)/.exec(line)?.[1]
-        ),
+        lines.map((line) => /content of (\w+)/.exec(line)?.[1]),
         ["saveSnapshot", "openSnapshot"]
       )
     }))

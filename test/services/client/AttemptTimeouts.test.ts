@@ -84,9 +84,10 @@ describe("the status of a server that is silent", () => {
       const problem = nowMs - beganMs >= lostMs ? "Silent" : null
       return status("n1", { members, peers: [{ id: "n2", problem, reason: null, contactAgeMs: 0, roundTripMs: 1 }] })
     })
-    const { client } = yield* connected({ "http://n1": () => ({ status: n1 }), [url]: () => ({}) }, {
-      deadlineMs: 20_000
-    })
+    const { client } = yield* connected(
+      { "http://n1": () => ({ status: n1 }), [url]: () => ({}) },
+      { deadlineMs: 20_000 }
+    )
     const { ms, result } = yield* timed(client.status)
     assert.deepStrictEqual(result.map(({ _tag }) => _tag), ["Up", "Down"])
     return ms

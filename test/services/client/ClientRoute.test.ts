@@ -4,7 +4,7 @@ import { Unreachable } from "../../../src/services/client/ClientErrors.ts"
 import { type Failure, Failures } from "../../../src/services/client/ClientRoute.ts"
 import { Forbidden } from "../../../src/services/errors/RaftErrors.ts"
 
-const toLeader = { _tag: "NotLeader", url: "leader" } as Failure
+const toLeader = { _tag: "NotLeader", url: "leader" } as unknown as Failure
 
 const after = (ofLeader: Failure, ofOther: Failure, ofOwn = toLeader): Failures => {
   const failures = new Failures({ own: "own" })
@@ -29,6 +29,6 @@ describe.each([
   })
 
   it("is repeated while the own server knows no leader, because it may win the election", () => {
-    assert.isFalse(after(refusal, refusal, { _tag: "NotLeader" } as Failure).areUnauthorized)
+    assert.isFalse(after(refusal, refusal, { _tag: "NotLeader" } as unknown as Failure).areUnauthorized)
   })
 })

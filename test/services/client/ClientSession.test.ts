@@ -216,14 +216,17 @@ describe("a session", () => {
   it.effect("never has more commands in flight than the table keeps answers for, so that no answer is lost", () =>
     Effect.gen(function*() {
       let held = true
-      const { batches, executed, propose } = yield* cluster({
-        // The first command's answer is lost until the session allows no more commands.
-        a: (commands, apply) => {
-          const answers = apply()
-          const isFirst = commands.some(({ sequenced }) => sequenced?.sequence === 1)
-          return isFirst && held ? broken : Effect.succeed(answers)
-        }
-      }, { backoffMsMin: 100, backoffMsMax: 100 })
+      const { batches, executed, propose } = yield* cluster(
+        {
+          // The first command's answer is lost until the session allows no more commands.
+          a: (commands, apply) => {
+            const answers = apply()
+            const isFirst = commands.some(({ sequenced }) => sequenced?.sequence === 1)
+            return isFirst && held ? broken : Effect.succeed(answers)
+          }
+        },
+        { backoffMsMin: 100, backoffMsMax: 100 }
+      )
       const count = answersMax + 500
       const all = yield* Effect.forkChild(
         Effect.forEach(Array.from({ length: count }, (_, i) => `c${i + 1}`), propose, { concurrency: "unbounded" })
@@ -285,16 +288,19 @@ describe("a session", () => {
   it.effect("does not delay other commands after it has expired, while one waits to be sent again in it", () =>
     Effect.gen(function*() {
       const sent: Array<string> = []
-      const { propose, state } = yield* cluster({
-        a: (commands, apply) => {
-          const texts = commands.map(({ command }) => new TextDecoder().decode(command)).join()
-          sent.push(`${texts} in ${commands[0]?.sequenced?.session}`)
-          if (sent.length === 1) return Effect.delay(Effect.sync(apply), 20)
-          if (sent.length > 2) return Effect.sync(apply)
-          state.timeMs += 10_000
-          return broken
-        }
-      }, { backoffMsMin: 100, backoffMsMax: 100 })
+      const { propose, state } = yield* cluster(
+        {
+          a: (commands, apply) => {
+            const texts = commands.map(({ command }) => new TextDecoder().decode(command)).join()
+            sent.push(`${texts} in ${commands[0]?.sequenced?.session}`)
+            if (sent.length === 1) return Effect.delay(Effect.sync(apply), 20)
+            if (sent.length > 2) return Effect.sync(apply)
+            state.timeMs += 10_000
+            return broken
+          }
+        },
+        { backoffMsMin: 100, backoffMsMax: 100 }
+      )
       const y = yield* Effect.forkChild(Effect.exit(propose("y")))
       yield* TestClock.adjust(1)
       const x = yield* Effect.forkChild(Effect.exit(propose("x")))
@@ -302,10 +308,10 @@ describe("a session", () => {
       const z = yield* Effect.forkChild(Effect.exit(propose("z")))
       yield* TestClock.adjust(1000)
       assert.deepStrictEqual(yield* Fiber.join(x), Exit.fail(new SessionExpired()))
-      assert.deepStrictEqual([yield* Fiber.join(y), yield* Fiber.join(z)], [
-        Exit.succeed("y as 1"),
-        Exit.succeed("z as 2")
-      ])
+      assert.deepStrictEqual(
+        [yield* Fiber.join(y), yield* Fiber.join(z)],
+        [Exit.succeed("y as 1"), Exit.succeed("z as 2")]
+      )
       assert.deepStrictEqual(sent, ["y in 1", "x in 1", "y in 3", "x in 1", "z in 3"])
     }))
 

@@ -13,10 +13,13 @@ const writeThrough = Effect.fnUntraced(function*(endpoint: string) {
   const node = FakeNode.make("n2")
   node.status = { ...node.status, configuration: Configuration.ofVoters(["n1", "n2"]) }
   const { status } = ofNode(node.service, (id) => id)
-  const { client } = yield* connected({
-    [endpoint]: () => ({ status, propose: (all) => each(all, () => Effect.fail(new Redirected({}))) }),
-    n1: () => ({ propose: (all) => each(all, () => Effect.succeed(Uint8Array.of(1))) })
-  }, { endpoints: [endpoint] })
+  const { client } = yield* connected(
+    {
+      [endpoint]: () => ({ status, propose: (all) => each(all, () => Effect.fail(new Redirected({}))) }),
+      n1: () => ({ propose: (all) => each(all, () => Effect.succeed(Uint8Array.of(1))) })
+    },
+    { endpoints: [endpoint] }
+  )
   const written = yield* Effect.forkChild(client.propose(Uint8Array.of(0)))
   yield* TestClock.adjust("1 minute")
   return yield* Effect.match(Fiber.join(written), { onSuccess: () => "written", onFailure: ({ _tag }) => _tag })

@@ -5,17 +5,20 @@ import { interruptionIn, peerReason, phrases, pollObstacle } from "../../../src/
 
 describe("the texts of released servers", () => {
   it("are still sent, because released clients search for them", () => {
-    assert.deepStrictEqual({ ...phrases, ...ofDatabases }, {
-      levelTooLow: "needs feature level",
-      noDatabase: "has no database",
-      unusableFile: "this server cannot use its database",
-      overLimit: "",
-      largeResult: "the result has more than",
-      ofConnection: "belongs",
-      sameClusterId: ". Two clusters were begun",
-      readOnly: "titan-read-only",
-      subscribe: "; subscribe "
-    })
+    assert.deepStrictEqual(
+      { ...phrases, ...ofDatabases },
+      {
+        levelTooLow: "needs feature level",
+        noDatabase: "has no database",
+        unusableFile: "this server cannot use its database",
+        overLimit: "",
+        largeResult: "the result has more than",
+        ofConnection: "belongs",
+        sameClusterId: ". Two clusters were begun",
+        readOnly: "titan-read-only",
+        subscribe: "; subscribe "
+      }
+    )
   })
 
   it.each([

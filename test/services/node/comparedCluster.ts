@@ -39,21 +39,22 @@ export interface Roles {
   readonly other: string
 }
 
-export const inCluster = (
-  options: TestCluster.LayerOptions,
-  test: (cluster: Cluster, roles: Roles) => Effect.fn.Return<void, unknown>
-) =>
-() =>
-  Effect.gen(function*() {
-    const cluster = yield* TestCluster.TestCluster
-    const leader = yield* cluster.awaitLeader
-    const [odd = "", other = ""] = cluster.ids.filter((id) => id !== leader)
-    yield* Effect.gen(() => test(cluster, { leader, odd, other }))
-  }).pipe(
-    Effect.provide(
-      Layer.provideMerge(TestCluster.layer({ settings, skipIdleTime: false, ...options }), Logger.layer([]))
+export const inCluster =
+  (
+    options: TestCluster.LayerOptions,
+    test: (cluster: Cluster, roles: Roles) => Effect.fn.Return<void, unknown>
+  ) =>
+  () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.TestCluster
+      const leader = yield* cluster.awaitLeader
+      const [odd = "", other = ""] = cluster.ids.filter((id) => id !== leader)
+      yield* Effect.gen(() => test(cluster, { leader, odd, other }))
+    }).pipe(
+      Effect.provide(
+        Layer.provideMerge(TestCluster.layer({ settings, skipIdleTime: false, ...options }), Logger.layer([]))
+      )
     )
-  )
 
 export const alarms = (cluster: Cluster) =>
   Effect.map(

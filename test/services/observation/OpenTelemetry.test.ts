@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { context, propagation, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api"
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks"
-import * as Sdk from "@opentelemetry/sdk-trace-base"
+import * as Sdk from "@opentelemetry/sdk-trace"
 import * as Effect from "effect/Effect"
 import * as Tracer from "effect/Tracer"
 import { connect, serve, type TitanClient } from "../../../src/promise.ts"
@@ -11,14 +11,14 @@ import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 
 /** Registers an SDK until the scope closes. Returns the spans that have ended. */
-const register = Effect.fnUntraced(function*(config: Sdk.TracerConfig = {}, hasContexts = true) {
+const register = Effect.fnUntraced(function*(config: Sdk.TracerProviderOptions = {}, hasContexts = true) {
   const spans: Array<Sdk.ReadableSpan> = []
   const forceFlush = async () => {}
   const shutdown = async () => {}
   const keeping: Sdk.SpanProcessor = { onStart() {}, onEnd: (span) => void spans.push(span), forceFlush, shutdown }
   const spanProcessors = [keeping, ...config.spanProcessors ?? []]
   yield* Effect.addFinalizer(() => Effect.sync(() => [trace, context].forEach((api) => api.disable())))
-  assert.isTrue(trace.setGlobalTracerProvider(new Sdk.BasicTracerProvider({ ...config, spanProcessors })))
+  assert.isTrue(trace.setGlobalTracerProvider(new Sdk.TracerProvider({ ...config, spanProcessors })))
   if (hasContexts) context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   const pathOf = (span: Sdk.ReadableSpan): string => {
     const parent = spans.find((one) => one.spanContext().spanId === span.parentSpanContext?.spanId)

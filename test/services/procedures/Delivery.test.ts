@@ -287,10 +287,13 @@ describe("a consumer", () => {
     Effect.gen(function*() {
       const cluster = yield* TestCluster.TestCluster
       const ids: Array<string> = []
-      yield* Layer.build(Till.layerConsumer("mail", { start: "now" }, (event, { id }) =>
-        event === "b" ? Effect.never : Effect.sync(() =>
-          ids.push(id)
-        )))
+      yield* Layer.build(
+        Till.layerConsumer(
+          "mail",
+          { start: "now" },
+          (event, { id }) => event === "b" ? Effect.never : Effect.sync(() => ids.push(id))
+        )
+      )
       yield* emit("a", "b")
       yield* TestClock.adjust("1 second")
       const open = StateMachine.requestTo("till", ConsumerEntries.encode({ _tag: "Open", name: "mail", start: "now" }))

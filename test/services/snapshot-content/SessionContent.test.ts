@@ -25,13 +25,18 @@ const bytesOf = (content: Stream.Stream<Uint8Array>) =>
 /** Reads content in pieces of `size` bytes. Returns the sessions and what the state machine got. */
 const read = (bytes: Uint8Array, size: number) =>
   Effect.gen(function*() {
-    const pieces = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
-      bytes.subarray(i * size, (i + 1) * size))
+    const pieces = Array.from(
+      { length: Math.ceil(bytes.length / size) },
+      (_, i) => bytes.subarray(i * size, (i + 1) * size)
+    )
     let rest = Buffer.alloc(0)
-    const saved = yield* SessionContent.read(Stream.fromIterable(pieces), (content) =>
-      Effect.map(bytesOf(content), (all) => {
-        rest = all
-      }))
+    const saved = yield* SessionContent.read(
+      Stream.fromIterable(pieces),
+      (content) =>
+        Effect.map(bytesOf(content), (all) => {
+          rest = all
+        })
+    )
     return { saved, rest }
   })
 

@@ -59,13 +59,19 @@ export class Releases {
       else this.#hadData.delete(id)
       const release = this.#of(id)
       const started = cluster.restartWith(id, { holdUpgrades: release === "held" })
-      return Effect.tapError(started, ({ message, reason }) =>
-        Effect.sync(() =>
-          cluster.guard(() =>
-            demand(reason !== "Unsupported", "a downgrade is possible until the level rises", () =>
-              `${id}: ${message}`)
+      return Effect.tapError(
+        started,
+        ({ message, reason }) =>
+          Effect.sync(() =>
+            cluster.guard(() =>
+              demand(
+                reason !== "Unsupported",
+                "a downgrade is possible until the level rises",
+                () => `${id}: ${message}`
+              )
+            )
           )
-        ))
+      )
     })
 
   observe({ after, before }: Observed): void {

@@ -58,13 +58,17 @@ export const run = (plan: Plan, feature: Feature, options: Options = {}): Report
     : KeyValueStore.layerWithMachines(feature.machines, { storeBytesMax })
   // These draws leave all others of the seed as they are.
   const memberDraws = options.keepsMembers === true ? undefined : new Draws(Math.imul(plan.seed, 0xc2b2ae35))
-  const { isBroken, program, report, simulator } = prepare(plan, { client: withFixedHost, ...feature }, {
-    isTraced: options.trace === true,
-    simulator: (given) => new Simulator(given),
-    servers: (given) => new ReplaceableServers({ ...given, stateMachine, node: feature.node ?? {} }),
-    operations: (...given) => new Operations(...given, memberDraws).begin,
-    explain: describeStore
-  })
+  const { isBroken, program, report, simulator } = prepare(
+    plan,
+    { client: withFixedHost, ...feature },
+    {
+      isTraced: options.trace === true,
+      simulator: (given) => new Simulator(given),
+      servers: (given) => new ReplaceableServers({ ...given, stateMachine, node: feature.node ?? {} }),
+      operations: (...given) => new Operations(...given, memberDraws).begin,
+      explain: describeStore
+    }
+  )
   const { stackTraceLimit } = Error
   // Refusals are errors, and most of their cost would be a trace that nobody reads.
   if (options.trace !== true) Error.stackTraceLimit = 0

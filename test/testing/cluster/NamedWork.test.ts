@@ -35,12 +35,15 @@ describe("named real work", { concurrent: false }, () => {
   it.effect("stops the clock of checkService", () =>
     Effect.gen(function*() {
       const ends: Array<Exit.Exit<void>> = []
-      yield* Simulation.checkService({
-        world: () => ({}),
-        layer: () => Layer.empty,
-        request: () => ends.length > 0 ? Effect.void : Effect.map(Effect.exit(inTime), (end) => void ends.push(end)),
-        rules: { holds: () => true }
-      }, { seeds: 1, size: 1, keep: [], faultyMs: 1000, settleMs: 3000 })
+      yield* Simulation.checkService(
+        {
+          world: () => ({}),
+          layer: () => Layer.empty,
+          request: () => ends.length > 0 ? Effect.void : Effect.map(Effect.exit(inTime), (end) => void ends.push(end)),
+          rules: { holds: () => true }
+        },
+        { seeds: 1, size: 1, keep: [], faultyMs: 1000, settleMs: 3000 }
+      )
       assert.deepStrictEqual(ends[0], Exit.void)
     }), { tags: "slow" })
 

@@ -95,10 +95,13 @@ describe("an invariant", () => {
       const { totals } = yield* Simulation.check(answering, { ...requests, invariant }, short)
       assert.isAbove(totals.done, 3)
       const picture = yield* pictureFile
-      const failed = yield* Effect.flip(Simulation.check(plainOf(-1), {
-        ...requests,
-        invariant: (state, { result }) => state.count >= 0 && result >= 0
-      }, { ...short, picture }))
+      const failed = yield* Effect.flip(
+        Simulation.check(
+          plainOf(-1),
+          { ...requests, invariant: (state, { result }) => state.count >= 0 && result >= 0 },
+          { ...short, picture }
+        )
+      )
       assert.include(failed.message, "result: -1\nstate before: {\"count\":0}\nstate after: {\"count\":-1}")
     }), { tags: "slow" })
 
@@ -110,11 +113,7 @@ describe("an invariant", () => {
         const initial = {}
         const broken = (): number => assert.fail("a typo")
         for (
-          const machine of [{ initial, apply: broken, query: () => 1 }, {
-            initial,
-            apply: () => 1,
-            query: broken
-          }]
+          const machine of [{ initial, apply: broken, query: () => 1 }, { initial, apply: () => 1, query: broken }]
         ) {
           const { message } = yield* Effect.flip(Simulation.check(machine, requests, options))
           assert.include(message.split("\n")[1], "AssertionError: a typo")

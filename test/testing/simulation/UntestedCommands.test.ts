@@ -20,11 +20,11 @@ it.effect.each(["ada", "bob"])(
         Release: (state) => Result.succeed({ state }),
         Holder: (state) => Result.succeed(state)
       })
-      yield* Simulation.check(machine, { command: () => ({ _tag: "Hold", name }) }, {
-        seeds: 1,
-        size: 1,
-        faultyMs: 300
-      })
+      yield* Simulation.check(
+        machine,
+        { command: () => ({ _tag: "Hold", name }) },
+        { seeds: 1, size: 1, faultyMs: 300 }
+      )
       const named = warn.mock.calls.map(([text]) => /tested (.*), which never/.exec(String(text))?.[1])
       assert.deepStrictEqual(named, name === "ada" ? [] : ["Hold, Release"])
     })

@@ -106,8 +106,10 @@ const make = (bucket: Bucket, requests: Requests.Requests): Archive["Service"] =
     get: (name) =>
       Stream.unwrap(Effect.as(
         Objects.checkName(name),
-        Stream.mapError(Download.stream(requests, name), (failure) =>
-          failure.code === "NoSuchKey" ? Objects.missing(location, name) : failed("read", name)(failure))
+        Stream.mapError(
+          Download.stream(requests, name),
+          (failure) => failure.code === "NoSuchKey" ? Objects.missing(location, name) : failed("read", name)(failure)
+        )
       )),
     list: (folder, after = "") => list(folder, after, false),
     folders,

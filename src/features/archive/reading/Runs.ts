@@ -8,8 +8,8 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Archive, ArchiveError } from "../Archive.ts"
-import * as ObjectNames from "../formats/ObjectNames.ts"
 import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
+import * as ObjectNames from "../formats/ObjectNames.ts"
 import * as Proof from "../formats/Proof.ts"
 
 interface Run extends LogPart {

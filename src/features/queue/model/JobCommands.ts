@@ -49,13 +49,17 @@ export const toCommands = <A>(
 }
 
 /** `element` is the payload, and `ticket` the header. Users see these names in `titan inspect`. */
-const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
-  dueMs: count,
-  /**
-   * If true, a completed or failed job with the same id is deleted, so that this one can be added.
-   */
-  replaces: flag
-})
+const newJob = struct(
+  { id: text, element: bytes, ticket: bytes },
+  {
+    dueMs: count,
+    /**
+     * If true, a completed or failed job with the same id is deleted, so that this one can be
+     * added.
+     */
+    replaces: flag
+  }
+)
 export type NewJob = TypeOf<typeof newJob>
 
 const outcome = union({
@@ -113,11 +117,10 @@ export type Work = TypeOf<typeof work>
 const ref = { queue: text, id: text }
 export type JobRef = Readonly<Record<keyof typeof ref, string>>
 
-const flowJob = struct({ ...ref, element: bytes, ticket: bytes }, {
-  dueMs: count,
-  parent: struct({ ...ref, index: count }),
-  isBrief: flag
-})
+const flowJob = struct(
+  { ...ref, element: bytes, ticket: bytes },
+  { dueMs: count, parent: struct({ ...ref, index: count }), isBrief: flag }
+)
 export type FlowJob = TypeOf<typeof flowJob>
 
 /**
@@ -159,12 +162,10 @@ export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "
  * retries failed jobs instead. It skips jobs that were added after the revision `addedUpTo`, or
  * reached their state after `placedUpTo`.
  */
-const bulk = struct({
-  state: literals(...bulkStates),
-  isRetry: flag,
-  addedUpTo: count,
-  placedUpTo: count
-}, { after: text })
+const bulk = struct(
+  { state: literals(...bulkStates), isRetry: flag, addedUpTo: count, placedUpTo: count },
+  { after: text }
+)
 export type Bulk = TypeOf<typeof bulk>
 
 /** Identifies a job by `place`, the key that holds its state, and the revision that created it. */
@@ -201,14 +202,17 @@ const action = union({
    * Maintains the queue: moves the jobs that are due, and repairs each of `keys` if needed, such as
    * the key of a job whose worker has died.
    */
-  Keep: struct({ keys: shortList(() => text) }, {
-    /**
-     * The store's revision just before the sender read its clock for `timeMs`. Rate limits record
-     * `timeMs` as the start time of jobs that began up to this revision. Later jobs may have begun
-     * after `timeMs`, so they get their time from a later command.
-     */
-    seen: count
-  }),
+  Keep: struct(
+    { keys: shortList(() => text) },
+    {
+      /**
+       * The store's revision just before the sender read its clock for `timeMs`. Rate limits record
+       * `timeMs` as the start time of jobs that began up to this revision. Later jobs may have
+       * begun after `timeMs`, so they get their time from a later command.
+       */
+      seen: count
+    }
+  ),
   /**
    * Adds lines to the log of a job, if the worker still holds the job from the attempt that began
    * at `revision`.

@@ -39,28 +39,35 @@ import { type Parts, Transaction } from "./Transaction.ts"
 import type { Additions, WithOptions } from "./UserFunctions.ts"
 import { findDifference } from "./WriterProof.ts"
 
-const task = struct({ work: bytes }, {
-  /** Continues the open transaction. The first `skip` statements of `work` have already run. */
-  skip: count,
-  /** Leaves the transaction open. The reply carries `turn`, the leader's id for it. */
-  open: struct({ turn: version, revision: count, isHeld: flag }, {
-    outlastsRefusal: flag,
+const task = struct(
+  { work: bytes },
+  {
+    /** Continues the open transaction. The first `skip` statements of `work` have already run. */
+    skip: count,
+    /** Leaves the transaction open. The reply carries `turn`, the leader's id for it. */
+    open: struct(
+      { turn: version, revision: count, isHeld: flag },
+      {
+        outlastsRefusal: flag,
+        /**
+         * Tries to commit. The transaction then stays open only if a constraint makes the commit
+         * fail.
+         */
+        commits: flag
+      }
+    ),
     /**
-     * Tries to commit. The transaction then stays open only if a constraint makes the commit fail.
+     * Asks for a dry run: the writer runs the statements, rolls them back, and replies with
+     * `Rehearsed`. Clients of feature level 3 ask for a dry run before they send a write.
      */
-    commits: flag
-  }),
-  /**
-   * Asks for a dry run: the writer runs the statements, rolls them back, and replies with
-   * `Rehearsed`. Clients of feature level 3 ask for a dry run before they send a write.
-   */
-  isRehearsal: flag,
-  hasStorePart: flag,
-  /** The budget of disk space, for this task and the later ones. */
-  budget,
-  /** `work` is a group of writes. The writer begins none of them after this many milliseconds. */
-  groupMs: count
-})
+    isRehearsal: flag,
+    hasStorePart: flag,
+    /** The budget of disk space, for this task and the later ones. */
+    budget,
+    /** `work` is a group of writes. The writer begins none of them after this many milliseconds. */
+    groupMs: count
+  }
+)
 export type Task = TypeOf<typeof task>
 
 const answer = union({

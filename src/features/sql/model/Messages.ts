@@ -31,13 +31,16 @@ import { value } from "./Values.ts"
  * The result that the application got when a statement first ran. A replay of the statement must
  * get the same result.
  */
-const seen = struct({}, {
-  digest: bytes,
-  changes: count,
-  lastInsertRowid: value,
-  /** The code of the error with which the statement has failed. */
-  code: count
-})
+const seen = struct(
+  {},
+  {
+    digest: bytes,
+    changes: count,
+    lastInsertRowid: value,
+    /** The code of the error with which the statement has failed. */
+    code: count
+  }
+)
 export type Seen = TypeOf<typeof seen>
 
 const statementOptions = {
@@ -50,23 +53,26 @@ const statementOptions = {
   seen
 }
 
-const statement = struct({ sql: text, values: list(value) }, {
-  ...statementOptions,
-  /**
-   * Adds the columns' declared `types` to the result. It also allows more `values` than `names`;
-   * the extra values are bound to the parameters without a name.
-   */
-  isTyped: flag,
-  /**
-   * The positions of the values that must stay real numbers although they are whole, such as 2.0.
-   * Needs `isTyped`.
-   */
-  wholeReals: list(count),
-  /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
-  isDescribed: flag,
-  /** Imports an uploaded file instead of running `sql`. It must be alone in a migration. */
-  upload: struct({ id: text, mayOverwrite: flag })
-})
+const statement = struct(
+  { sql: text, values: list(value) },
+  {
+    ...statementOptions,
+    /**
+     * Adds the columns' declared `types` to the result. It also allows more `values` than `names`;
+     * the extra values are bound to the parameters without a name.
+     */
+    isTyped: flag,
+    /**
+     * The positions of the values that must stay real numbers although they are whole, such as 2.0.
+     * Needs `isTyped`.
+     */
+    wholeReals: list(count),
+    /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
+    isDescribed: flag,
+    /** Imports an uploaded file instead of running `sql`. It must be alone in a migration. */
+    upload: struct({ id: text, mayOverwrite: flag })
+  }
+)
 export type Statement = TypeOf<typeof statement>
 
 const workOptions = {
@@ -83,19 +89,22 @@ const workOptions = {
  * Statements of one transaction. `timeMs` and `seed` fix the results of SQL's time and random
  * functions. Only tests and clients of level 3 use these two fields.
  */
-const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
-  ...workOptions,
-  /**
-   * The values of `changes()` and `last_insert_rowid()` that earlier transactions of a libSQL
-   * stream have left.
-   */
-  stream: struct({ changes: count, lastInsertRowid: value }),
-  /**
-   * Asks for the outcome `Stopped` if a statement fails after others have run, so that the client
-   * gets their results. Needs feature level 5.
-   */
-  keepsResults: flag
-})
+const work = struct(
+  { timeMs: count, seed: bytes, statements: list(statement) },
+  {
+    ...workOptions,
+    /**
+     * The values of `changes()` and `last_insert_rowid()` that earlier transactions of a libSQL
+     * stream have left.
+     */
+    stream: struct({ changes: count, lastInsertRowid: value }),
+    /**
+     * Asks for the outcome `Stopped` if a statement fails after others have run, so that the client
+     * gets their results. Needs feature level 5.
+     */
+    keepsResults: flag
+  }
+)
 export type Work = TypeOf<typeof work>
 
 /**
@@ -139,43 +148,46 @@ export const isSame = (a: Version, b: Version | undefined): boolean => a.serial 
  * A request to run statements. `work` is a `Work` that stays encoded, because only the process that
  * runs SQLite needs to read it.
  */
-const run = struct({ work: bytes }, {
-  /**
-   * Leaves the transaction open. Other writes wait this many milliseconds for its next statement.
-   */
-  holdMs: count,
-  /** The leader's id for the open transaction, from its reply to the earlier statements. */
-  turn: version,
-  /**
-   * If present, `work` has all statements of the transaction, and this many of them have already
-   * run in `turn`. If absent, `work` has only the new statements.
-   */
-  skip: count,
-  /**
-   * A revision that the transaction has already read. A leader that has reached this revision can
-   * reply without first asking a quorum whether it still leads.
-   */
-  revision: count,
-  /** The statements get the longer time limit of a migration. */
-  isLong: flag,
-  /**
-   * The client understands `Reply.running`, which tells it to send the command again because the
-   * command is still running.
-   */
-  isPolled: flag,
-  /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
-  isGroup: flag,
-  /**
-   * The reply `Open` may show rows that the log hasn't committed yet. The client must confirm them
-   * with a later request.
-   */
-  isTentative: flag,
-  /**
-   * For a commit by the owner of the write lock. If a constraint makes it fail, the transaction
-   * stays open, and the reply is `Open`.
-   */
-  staysOpen: flag
-})
+const run = struct(
+  { work: bytes },
+  {
+    /**
+     * Leaves the transaction open. Other writes wait this many milliseconds for its next statement.
+     */
+    holdMs: count,
+    /** The leader's id for the open transaction, from its reply to the earlier statements. */
+    turn: version,
+    /**
+     * If present, `work` has all statements of the transaction, and this many of them have already
+     * run in `turn`. If absent, `work` has only the new statements.
+     */
+    skip: count,
+    /**
+     * A revision that the transaction has already read. A leader that has reached this revision can
+     * reply without first asking a quorum whether it still leads.
+     */
+    revision: count,
+    /** The statements get the longer time limit of a migration. */
+    isLong: flag,
+    /**
+     * The client understands `Reply.running`, which tells it to send the command again because the
+     * command is still running.
+     */
+    isPolled: flag,
+    /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
+    isGroup: flag,
+    /**
+     * The reply `Open` may show rows that the log hasn't committed yet. The client must confirm
+     * them with a later request.
+     */
+    isTentative: flag,
+    /**
+     * For a commit by the owner of the write lock. If a constraint makes it fail, the transaction
+     * stays open, and the reply is `Open`.
+     */
+    staysOpen: flag
+  }
+)
 export type Run = TypeOf<typeof run>
 
 const command = union({
@@ -210,9 +222,10 @@ const query = union({
    * whether the server keeps a snapshot for later reads; `IfTaken` keeps one only if these reads
    * need one anyway. The reply is `Read` or `Again`.
    */
-  Reads: struct({ statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") }, {
-    snapshot: text
-  })
+  Reads: struct(
+    { statements: list(statement), repeated: count, keeps: literals("Never", "IfTaken", "Always") },
+    { snapshot: text }
+  )
 })
 export type Query = TypeOf<typeof query>
 
@@ -234,17 +247,20 @@ const subscription = union({
 })
 export type Subscription = TypeOf<typeof subscription>
 
-const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
-  /** The hash of the rows, for clients of level 3 and for libSQL streams. */
-  digest: bytes,
-  /**
-   * The positions of real numbers such as 2.0, which are encoded like integers (`wholeRealsOf`).
-   */
-  wholeReals: list(count),
-  /** The declared type of each column, or "". */
-  types: list(text),
-  isWrite: flag
-})
+const result = struct(
+  { columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value },
+  {
+    /** The hash of the rows, for clients of level 3 and for libSQL streams. */
+    digest: bytes,
+    /**
+     * The positions of real numbers such as 2.0, which are encoded like integers (`wholeRealsOf`).
+     */
+    wholeReals: list(count),
+    /** The declared type of each column, or "". */
+    types: list(text),
+    isWrite: flag
+  }
+)
 export type StatementResult = TypeOf<typeof result>
 
 export const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
@@ -327,14 +343,17 @@ const outcome = union({
    */
   Stopped: struct({ ...failureFields, results }),
   /** The replies to `Reads`. They end at the first failed statement that is not `repeated`. */
-  Read: struct({ revision: count, replies: list(bytes) }, {
-    snapshot: text,
-    /**
-     * True if no statement has read the database yet. The transaction is then not tied to
-     * `revision`, and its next reads may see a later state.
-     */
-    isUnused: flag
-  })
+  Read: struct(
+    { revision: count, replies: list(bytes) },
+    {
+      snapshot: text,
+      /**
+       * True if no statement has read the database yet. The transaction is then not tied to
+       * `revision`, and its next reads may see a later state.
+       */
+      isUnused: flag
+    }
+  )
 })
 export type Outcome = TypeOf<typeof outcome>
 

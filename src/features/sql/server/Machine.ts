@@ -76,8 +76,10 @@ const reading = (replica: Replica, { resign }: Writes, health: DatabaseHealth, l
         if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
         health.suspectReaders()
         if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
-        return Effect.flatMap(replica.pages.checks.suspect, (isRebuilt) =>
-          isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
+        return Effect.flatMap(
+          replica.pages.checks.suspect,
+          (isRebuilt) => isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message))
+        )
       })
     })
   return read

@@ -34,8 +34,10 @@ const inTurn = <E>(
   batches: Stream.Stream<Uint8Array, E>
 ): Stream.Stream<Uint8Array, E> =>
   Stream.unwrap(Effect.gen(function*() {
-    const confirmed = Effect.flatMap(Stream.toPull(batches), (pull) =>
-      Pull.catchDone(Effect.map(pull, (first) => ({ first, pull })), () => Effect.undefined))
+    const confirmed = Effect.flatMap(
+      Stream.toPull(batches),
+      (pull) => Pull.catchDone(Effect.map(pull, (first) => ({ first, pull })), () => Effect.undefined)
+    )
     const opened = yield* openings.withPermit(confirmed)
     return opened === undefined
       ? Stream.empty

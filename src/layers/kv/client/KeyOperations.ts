@@ -61,8 +61,10 @@ export const make = (
         const sizeProblem = Limits.valueProblem(bytes)
         if (sizeProblem !== undefined) return Effect.fail(malformed(sizeProblem))
         const put: KeyCommand = { _tag: "Put", key, value: bytes }
-        return Effect.flatMap(keys.change(options === undefined ? put : { ...options, ...put }), (result) =>
-          result._tag === "Written" ? Effect.succeed({ revision: result.revision }) : unchanged(key, result))
+        return Effect.flatMap(
+          keys.change(options === undefined ? put : { ...options, ...put }),
+          (result) => result._tag === "Written" ? Effect.succeed({ revision: result.revision }) : unchanged(key, result)
+        )
       }),
     get: (key, options = {}) =>
       Effect.suspend((): ReturnType<Service["get"]> => {

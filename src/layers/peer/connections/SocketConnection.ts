@@ -162,7 +162,7 @@ const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   let stream: Duplex | undefined
   const client = yield* NodeHttpClient.make(agentOptions(options), (opened) => void (stream = opened))
   const response = yield* client.execute(HttpClientRequest.upgrade(HttpClientRequest.get(url), PeerFrames.protocol))
-  // With TLS, Node 22 leaves Nagle's algorithm on, which delays some messages by 40 ms.
+  // Nagle's algorithm would delay some messages by 40 ms.
   if (stream instanceof Net.Socket) stream.setNoDelay(true)
   return { socket: yield* response.upgrade, stream }
 })

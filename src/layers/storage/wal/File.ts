@@ -245,8 +245,11 @@ export const linkTarget = (path: string): Effect.Effect<string | undefined, Stor
     "find",
     path,
     (done) =>
-      Fs.readlink(path, (error, target) =>
-        error?.code === "ENOENT" || error?.code === "EINVAL" ? done(null, undefined) : done(error, target))
+      Fs.readlink(
+        path,
+        (error, target) =>
+          error?.code === "ENOENT" || error?.code === "EINVAL" ? done(null, undefined) : done(error, target)
+      )
   )
 
 /** Returns the free bytes that the file system reports for this process. */

@@ -83,8 +83,10 @@ export class NextSegment {
   readonly made: Effect.Effect<void, StorageError> = Effect.suspend(() =>
     this.#making === undefined ?
       Effect.void :
-      Effect.flatMap(Fiber.await(this.#making.fiber), (exit) =>
-        Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause) ? Effect.void : Effect.asVoid(exit))
+      Effect.flatMap(
+        Fiber.await(this.#making.fiber),
+        (exit) => Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause) ? Effect.void : Effect.asVoid(exit)
+      )
   )
 
   /** Like `made`, but fails if the disk is full. */

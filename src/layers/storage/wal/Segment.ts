@@ -261,8 +261,10 @@ export const readHeader = (path: string): Effect.Effect<Header, StorageError> =>
   Effect.acquireUseRelease(
     File.open(path, "r"),
     (fd) =>
-      Effect.flatMap(File.read(fd, path, headerBytes), (bytes) =>
-        Effect.flatMap(File.fileSize(fd, path), (size) => decodeHeader(path, bytes, size))),
+      Effect.flatMap(
+        File.read(fd, path, headerBytes),
+        (bytes) => Effect.flatMap(File.fileSize(fd, path), (size) => decodeHeader(path, bytes, size))
+      ),
     File.close
   )
 
@@ -274,8 +276,10 @@ export const readAll = (path: string, header: Header): Effect.Effect<Buffer, Sto
 export const discard = (blank: Blank): Effect.Effect<void> =>
   Effect.andThen(
     File.close(blank.fd),
-    Effect.catch(File.unlink(blank.path), (error) =>
-      Effect.logDebug(`could not delete an unused blank segment: ${error.message}`))
+    Effect.catch(
+      File.unlink(blank.path),
+      (error) => Effect.logDebug(`could not delete an unused blank segment: ${error.message}`)
+    )
   )
 
 /**

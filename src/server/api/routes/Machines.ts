@@ -17,8 +17,8 @@ import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { payloadBytesMax } from "../Limits.ts"
 import { lacks } from "../machines/ProcedureJson.ts"
-import * as RunningMachines from "../machines/RunningMachines.ts"
 import type { Callable, Caller, Running } from "../machines/RunningMachines.ts"
+import * as RunningMachines from "../machines/RunningMachines.ts"
 import { failureHeader, failureStatus, type MachineDescription, type MachineList } from "../MachinesApi.ts"
 import {
   bad,

@@ -51,20 +51,21 @@ const preview = ({ configuration: now, keptVoters }: RaftNode.Status, next: Conf
 })
 
 /** Makes the changes, or returns a preview of them. */
-const change = (node: Node, urls: Responses.Urls) =>
-(
-  request: Request,
-  query: Query,
-  changes: ReadonlyArray<Configuration.Change>
-) =>
-  Effect.gen(function*() {
-    if (query["dry-run"] === "true") {
-      const next = yield* node.previewReconfigure(changes)
-      return preview(yield* node.status, next)
-    }
-    yield* node.reconfigure(changes)
-    return report(yield* node.status, urls)
-  }).pipe(Responses.answerErrors(urls, request))
+const change =
+  (node: Node, urls: Responses.Urls) =>
+  (
+    request: Request,
+    query: Query,
+    changes: ReadonlyArray<Configuration.Change>
+  ) =>
+    Effect.gen(function*() {
+      if (query["dry-run"] === "true") {
+        const next = yield* node.previewReconfigure(changes)
+        return preview(yield* node.status, next)
+      }
+      yield* node.reconfigure(changes)
+      return report(yield* node.status, urls)
+    }).pipe(Responses.answerErrors(urls, request))
 
 /**
  * After a leadership transfer, returns the new leader as soon as this server knows it. `leader` is
@@ -92,17 +93,18 @@ export const group = (urls: Responses.Urls) =>
       const node = yield* RaftNode.RaftNode
       const changed = change(node, urls)
       /** Handles a change of the one server that the path names. */
-      const single = (tag: "Promote" | "Demote" | "Remove") =>
-      ({ params: { id }, query, request }: {
-        readonly params: { readonly id: string }
-        readonly query: Query
-        readonly request: Request
-      }) =>
-        Effect.gen(function*() {
-          yield* Responses.discardBody(request)
-          yield* Conditions.refuseAll(request)
-          return yield* changed(request, query, [{ _tag: tag, id }])
-        })
+      const single =
+        (tag: "Promote" | "Demote" | "Remove") =>
+        ({ params: { id }, query, request }: {
+          readonly params: { readonly id: string }
+          readonly query: Query
+          readonly request: Request
+        }) =>
+          Effect.gen(function*() {
+            yield* Responses.discardBody(request)
+            yield* Conditions.refuseAll(request)
+            return yield* changed(request, query, [{ _tag: tag, id }])
+          })
       return handlers
         .handle("members", () => Effect.map(node.status, (status) => report(status, urls)))
         .handleRaw("add", ({ query, request }) =>

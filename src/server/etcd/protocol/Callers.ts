@@ -16,8 +16,8 @@ import * as GuardedNode from "../../../layers/teams/GuardedNode.ts"
 import { RaftClient } from "../../../services/RaftClient.ts"
 import type { Role, SettingsError } from "../../../services/RaftNode.ts"
 import type { Call, Here, Need } from "../Call.ts"
-import * as Errors from "../Errors.ts"
 import type { EtcdError } from "../Errors.ts"
+import * as Errors from "../Errors.ts"
 import type { Admit } from "./GrpcServer.ts"
 
 /** Each token has its own client of the cluster, which is closed after this long without calls. */

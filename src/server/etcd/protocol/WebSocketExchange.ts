@@ -8,7 +8,6 @@ import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { IncomingMessage, Server } from "node:http"
-import type { Duplex } from "node:stream"
 import * as NodeWS from "ws"
 import { requestPath } from "../../../layers/http/RequestUrl.ts"
 import { isFull } from "../../../layers/http/WebSocketRoute.ts"
@@ -65,18 +64,6 @@ const serveSocket = (socket: NodeWS.WebSocket, request: IncomingMessage, serve: 
 }
 
 /**
- * Hands a connection that asked for an upgrade back to `server`, which then answers the request as
- * if it had no `Upgrade` header.
- */
-const serveAsHttp = (server: Server, request: IncomingMessage, stream: Duplex, rest: Buffer): void => {
-  const { upgrade: _, ...headers } = request.headersDistinct
-  const lines = Object.entries(headers).flatMap(([name, values = []]) => values.map((one) => `${name}: ${one}\r\n`))
-  const head = `${request.method} ${request.url} HTTP/${request.httpVersion}\r\n${lines.join("")}\r\n`
-  stream.unshift(Buffer.concat([Buffer.from(head, "latin1"), rest]))
-  server.emit("connection", stream)
-}
-
-/**
  * Lets `server` take WebSockets for the calls that `isCall` accepts. Any other request for an
  * upgrade, such as curl's `h2c`, gets the answer to an ordinary request.
  */
@@ -91,9 +78,6 @@ export const accept = (server: Server, serve: Serve, isCall: (head: ReturnType<t
     request.method === "GET" && request.headers.upgrade?.toLowerCase() === "websocket" && isCall(headOf(request))
   Object.assign(server, { shouldUpgradeCallback: isTaken })
   server.on("upgrade", (request, stream, rest) => {
-    // Node 22.19 has no `shouldUpgradeCallback`, so unwanted upgrades arrive here too. Hand them
-    // back as ordinary requests.
-    if (!isTaken(request)) return serveAsHttp(server, request, stream, rest)
     sockets.handleUpgrade(request, stream, rest, (socket) => serveSocket(socket, request, serve))
   })
 }

@@ -65,8 +65,11 @@ const proclaim = unary({
 }, ({ leader, value }, call) =>
   keyOf(leader).pipe(
     Effect.flatMap(({ key, lease: given, rev }) =>
-      LockQueue.withLease(call, given, (lease) =>
-        proclaimAs(call, { key, lease, createRevision: Operations.toNumber(rev) }, value))
+      LockQueue.withLease(
+        call,
+        given,
+        (lease) => proclaimAs(call, { key, lease, createRevision: Operations.toNumber(rev) }, value)
+      )
     ),
     Effect.map((revision) => ({ header: call.header(revision) })),
     Effect.mapError(LockQueue.toError)

@@ -99,11 +99,10 @@ export class Timers<C> implements Part {
   }
 
   limits(): ReadonlyArray<Limit> {
-    return [{ name: "timers", used: this.size, max: timersMax }, {
-      name: "timer-bytes",
-      used: this.#bytes,
-      max: timerBytesMax
-    }]
+    return [
+      { name: "timers", used: this.size, max: timersMax },
+      { name: "timer-bytes", used: this.#bytes, max: timerBytesMax }
+    ]
   }
 
   #delete(name: string): void {

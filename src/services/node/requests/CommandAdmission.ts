@@ -29,18 +29,19 @@ import * as StuckLog from "./StuckLog.ts"
  * in turn, because one of them may have room. A server that does not lead redirects to the leader
  * instead.
  */
-export const refusalWhenFull = ({ handOvers, hasRoom, now, requests, turns: { offer, state } }: Parts) =>
-(
-  fits = hasRoom()
-): DiskFull | undefined => {
-  if (fits || !NodeState.isLeader(state())) return undefined
-  const decision = handOvers.decide({ _tag: "FullDisk", hasReserve: hasRoom() })
-  if (decision !== undefined) {
-    const { to } = decision
-    offer({ _tag: "TransferLeadership", requestId: requests.transfer(now(), to, () => {}), to })
+export const refusalWhenFull =
+  ({ handOvers, hasRoom, now, requests, turns: { offer, state } }: Parts) =>
+  (
+    fits = hasRoom()
+  ): DiskFull | undefined => {
+    if (fits || !NodeState.isLeader(state())) return undefined
+    const decision = handOvers.decide({ _tag: "FullDisk", hasReserve: hasRoom() })
+    if (decision !== undefined) {
+      const { to } = decision
+      offer({ _tag: "TransferLeadership", requestId: requests.transfer(now(), to, () => {}), to })
+    }
+    return new DiskFull()
   }
-  return new DiskFull()
-}
 
 /**
  * Returns true if the command has been applied already. Its session then has the answer, so it is

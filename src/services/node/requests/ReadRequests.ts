@@ -29,30 +29,31 @@ export const contactAgeMs = (state: NodeState.NodeState, nowMs: number): number 
  * not refused. `by` names the way in which the core confirms that the state is recent enough. If
  * `by` is an index instead, the queries only wait until that entry is applied.
  */
-const entering = ({ applier, isStopped, now, requests, turns }: Parts) =>
-(
-  queries: ReadonlyArray<Uint8Array>,
-  resume: ResumeRead,
-  by: ReadBy | LogIndex,
-  head?: Uint8Array
-): ReadonlyArray<RequestId> => {
-  const origin = currentOrigin()
-  const nowMs = now()
-  const requestIds = Array<RequestId>(queries.length)
-  let admitted = 0
-  let at = 0
-  for (const query of queries) {
-    if (isStopped()) resume(Exit.fail(new Stopped()), at)
-    else if (requests.isFullForQuery(origin, query)) resume(Exit.fail(requests.counts.refuse(new Overloaded())), at)
-    else requestIds[admitted++] = requests.read(nowMs, query, resume, at, origin, head)
-    at++
+const entering =
+  ({ applier, isStopped, now, requests, turns }: Parts) =>
+  (
+    queries: ReadonlyArray<Uint8Array>,
+    resume: ResumeRead,
+    by: ReadBy | LogIndex,
+    head?: Uint8Array
+  ): ReadonlyArray<RequestId> => {
+    const origin = currentOrigin()
+    const nowMs = now()
+    const requestIds = Array<RequestId>(queries.length)
+    let admitted = 0
+    let at = 0
+    for (const query of queries) {
+      if (isStopped()) resume(Exit.fail(new Stopped()), at)
+      else if (requests.isFullForQuery(origin, query)) resume(Exit.fail(requests.counts.refuse(new Overloaded())), at)
+      else requestIds[admitted++] = requests.read(nowMs, query, resume, at, origin, head)
+      at++
+    }
+    if (admitted < requestIds.length) requestIds.length = admitted
+    if (admitted === 0) return requestIds
+    if (typeof by === "number") applier.serve(requestIds, by, false)
+    else turns.read(requestIds, by)
+    return requestIds
   }
-  if (admitted < requestIds.length) requestIds.length = admitted
-  if (admitted === 0) return requestIds
-  if (typeof by === "number") applier.serve(requestIds, by, false)
-  else turns.read(requestIds, by)
-  return requestIds
-}
 
 export const make = (parts: Parts): Pick<InnerRequests, "read" | "readAll" | "readStale"> => {
   const { now, requests, state } = parts

@@ -35,24 +35,25 @@ const failedPauseMs = 5000
  * Saves a snapshot, and turns a defect of `content` into a typed error. The storage remains usable
  * after such a failure.
  */
-const saving = (save: Storage["Service"]["saveSnapshot"]) =>
-(
-  of: Pick<Snapshot, "last" | "configuration" | "level">,
-  content: Stream.Stream<Uint8Array>
-): Effect.Effect<Snapshot, StorageError | SnapshotFailed> => {
-  let failure: SnapshotFailed | undefined
-  const watched = Stream.tapCause(content, (cause) =>
-    Effect.sync(() => {
-      if (!Cause.hasDies(cause)) return
-      const defect = Cause.squash(cause)
-      failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
-    }))
-  return Effect.catchCause(
-    save(of, watched),
-    (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
-      failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
-  )
-}
+const saving =
+  (save: Storage["Service"]["saveSnapshot"]) =>
+  (
+    of: Pick<Snapshot, "last" | "configuration" | "level">,
+    content: Stream.Stream<Uint8Array>
+  ): Effect.Effect<Snapshot, StorageError | SnapshotFailed> => {
+    let failure: SnapshotFailed | undefined
+    const watched = Stream.tapCause(content, (cause) =>
+      Effect.sync(() => {
+        if (!Cause.hasDies(cause)) return
+        const defect = Cause.squash(cause)
+        failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
+      }))
+    return Effect.catchCause(
+      save(of, watched),
+      (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
+        failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
+    )
+  }
 
 type Job =
   | Extract<Command, { readonly _tag: "TakeSnapshot" | "Compact" | "DiscardSnapshot" }>

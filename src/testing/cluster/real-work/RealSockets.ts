@@ -32,7 +32,6 @@ export interface HttpRequest {
 
 /** A socket with the fields that Node's types leave out. */
 interface NodeSocket extends Socket {
-  readonly server?: object | null
   readonly _handle?: { readonly reading?: boolean } | null
   readonly _httpMessage?: { readonly res?: IncomingMessage | null } | null
 }

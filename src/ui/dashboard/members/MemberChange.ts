@@ -72,10 +72,13 @@ export const currentMembers = (statuses: ReadonlyArray<ServerStatus>, leader: st
  * Returns true if the members already show the change. That tells whether a request took effect
  * although its answer was lost.
  */
-export const isInForce = ({ id, kind }: MemberChange, { leader, members }: {
-  readonly leader: string | null
-  readonly members: ReadonlyArray<Member>
-}): boolean => {
+export const isInForce = (
+  { id, kind }: MemberChange,
+  { leader, members }: {
+    readonly leader: string | null
+    readonly members: ReadonlyArray<Member>
+  }
+): boolean => {
   const role = members.find((member) => member.id === id)?.role
   switch (kind) {
     case "add":

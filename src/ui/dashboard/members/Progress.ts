@@ -31,10 +31,13 @@ const fateOf = (leader: ServerStatus, id: string): string => {
   return member === undefined ? "" : `; ${describeFate(leader, member).text}`
 }
 
-export const progressOf = ({ id, role }: Member, { leaderStatus: leader, silent }: {
-  readonly leaderStatus: ServerStatus | undefined
-  readonly silent: ReadonlySet<string>
-}): Progress => {
+export const progressOf = (
+  { id, role }: Member,
+  { leaderStatus: leader, silent }: {
+    readonly leaderStatus: ServerStatus | undefined
+    readonly silent: ReadonlySet<string>
+  }
+): Progress => {
   const hasAnswered = leader === undefined || ClusterHealth.contactAgeMs(leader, id) !== undefined
   const state = (text: string, share?: number): Progress => ({ text, share, hasAnswered })
   if (leader === undefined) return state(silent.has(id) ? "does not answer" : "runs")

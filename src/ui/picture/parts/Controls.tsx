@@ -19,8 +19,7 @@ const Steps = ({ count = 1, hint, label, onStep }: StepProps): VNode => (
       type="button"
       disabled={count === 0}
       title={`Previous (${hint})`}
-      onClick={() =>
-        onStep(-1)}
+      onClick={() => onStep(-1)}
     >
       <span aria-hidden="true">↑</span>
       <span class="hidden-label">Previous: {label}</span>
@@ -30,8 +29,7 @@ const Steps = ({ count = 1, hint, label, onStep }: StepProps): VNode => (
       type="button"
       disabled={count === 0}
       title={`Next (${hint})`}
-      onClick={() =>
-        onStep(1)}
+      onClick={() => onStep(1)}
     >
       <span aria-hidden="true">↓</span>
       <span class="hidden-label">Next: {label}</span>

@@ -25,10 +25,10 @@ const prepare = (length: number) => {
   const entries = Array.from({ length }, (_, i) => ({ term: 1, index: i + 1, payload: noop }))
   const log = Log.append(Log.empty(origin), entries)
   const clock = { ms: 0 }
-  const committed = new CommittedLog({ log: Log.empty(origin), commitIndex: 0 }, {
-    timeMs: () => clock.ms,
-    now: () => clock.ms
-  })
+  const committed = new CommittedLog(
+    { log: Log.empty(origin), commitIndex: 0 },
+    { timeMs: () => clock.ms, now: () => clock.ms }
+  )
   committed.observe({ log, commitIndex: 0 })
   const commit = (commitIndex: number, ms: number) => {
     clock.ms = ms

@@ -94,14 +94,17 @@ it.effect("a trace follows lists, flows, transactions and the jobs that a job ad
     yield* inBackground(traced(queue.work((text) => text === "adds" ? Effect.asVoid(other.add("")) : Effect.void)))
     yield* inBackground(traced(other.work(() => Effect.void)))
     yield* TestClock.adjust("1 second")
-    assert.sameMembers([...paths("process jobs"), ...paths("process other")], [
-      "list > send jobs > process jobs",
-      "list > send jobs > process jobs",
-      "list > send jobs > process jobs > send other > process other",
-      "flow > send jobs > process jobs",
-      "flow > send jobs > process other",
-      "txn > create jobs > process jobs"
-    ])
+    assert.sameMembers(
+      [...paths("process jobs"), ...paths("process other")],
+      [
+        "list > send jobs > process jobs",
+        "list > send jobs > process jobs",
+        "list > send jobs > process jobs > send other > process other",
+        "flow > send jobs > process jobs",
+        "flow > send jobs > process other",
+        "txn > create jobs > process jobs"
+      ]
+    )
     assert.strictEqual(named("send jobs")[0]?.attributes.get("messaging.batch.message_count"), 2)
   }))
 

@@ -50,15 +50,15 @@ describe("the errors of a job", () => {
   it.effect("are in get and in the failure of run, with their attempts and times", () =>
     Effect.gen(function*() {
       const queue = yield* (yield* startQueues).queue({ attempts: 2, backoff: "1 second" })
-      yield* inBackground(queue.work((_, { attempt }) =>
-        attempt === 1 ? Effect.die(new TypeError("bug")) : Effect.fail(new MailError({ code: 552, cause: "full" }))
-      ))
+      yield* inBackground(
+        queue.work((_, { attempt }) =>
+          attempt === 1 ? Effect.die(new TypeError("bug")) : Effect.fail(new MailError({ code: 552, cause: "full" }))
+        )
+      )
       const failure = yield* run(Effect.flip(queue.run("", { id: "a" })))
       const job = Option.getOrThrow(yield* run(queue.get("a")))
       assert.deepStrictEqual(
-        job.errors?.map((error) =>
-          Struct.omit(error, ["at"])
-        ),
+        job.errors?.map((error) => Struct.omit(error, ["at"])),
         [
           { attempt: 1, tag: "TypeError", message: "bug", fields: {} },
           {

@@ -115,10 +115,10 @@ describe("a command of a queue", () => {
           (_, i) => ({ ...job(`${i}`.padEnd(length, "x"), options), dueMs: 1 })
         )
         for (const each of [join("w"), command(add(...jobs))]) yield* server.execute(each)
-        const steps = [[{ _tag: "Keep", keys: [] }, keys.waiting], [
-          work("w", { capacity: 500 }),
-          keys.running
-        ]] as const
+        const steps = [
+          [{ _tag: "Keep", keys: [] }, keys.waiting],
+          [work("w", { capacity: 500 }), keys.running]
+        ] as const
         for (const [action, prefix] of steps) {
           for (let moved = 0; moved < jobsMax; moved = below(server, prefix).length) {
             yield* server.execute(command(action))
@@ -158,9 +158,11 @@ const pick = <A>(all: ReadonlyArray<A>) => Effect.map(Random.nextIntBetween(0, a
 const randomCommand = Effect.fnUntraced(function*(server: Server, timeMs: number) {
   const worker = yield* pick(["v", "w", "w"])
   const id = `${yield* Random.nextIntBetween(0, 40)}`
-  const options = yield* pick<StoredOptions>([{ keepMs: 300 }, { keepMs: 0, priority: 1 }, {
-    group: { name: "g", limit: 2 }
-  }])
+  const options = yield* pick<StoredOptions>([
+    { keepMs: 300 },
+    { keepMs: 0, priority: 1 },
+    { group: { name: "g", limit: 2 } }
+  ])
   const outcome = yield* pick<Outcome>([
     { _tag: "Completed", result: bytes("2") },
     { _tag: "Failed", error: "no" },

@@ -50,10 +50,10 @@ const garbage = Effect.gen(function*() {
   for (const prefix of folders.flatMap((folder) => parts.map((part) => root + folder + part))) {
     const id = `${all.length}`
     for (const end of ["", id, `${id}b`, `${id}\xff`, id.padEnd(keyBytesMax - prefix.length, "x")]) {
-      all.push([prefix + end, yield* pick(values)], [
-        `${root}jobs/${end}`,
-        yield* pick(["\"fails\"", "\"garbage\"", "{"])
-      ])
+      all.push(
+        [prefix + end, yield* pick(values)],
+        [`${root}jobs/${end}`, yield* pick(["\"fails\"", "\"garbage\"", "{"])]
+      )
     }
   }
   return all

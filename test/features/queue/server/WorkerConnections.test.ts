@@ -227,9 +227,11 @@ describe("a job for an idle worker", () => {
       const done: Array<string> = []
       yield* inBackground(dead.work(() => Effect.void))
       yield* TestClock.adjust("1 second")
-      yield* inBackground(queue.work((text, { attempt }) =>
-        text === "repeated" && attempt === 1 ? Effect.fail("once") : Effect.sync(() => void done.push(text))
-      ))
+      yield* inBackground(
+        queue.work((text, { attempt }) =>
+          text === "repeated" && attempt === 1 ? Effect.fail("once") : Effect.sync(() => void done.push(text))
+        )
+      )
       yield* TestClock.adjust("1 second")
       link.cut()
       const jobs = {

@@ -264,8 +264,7 @@ describe("an import", () => {
     Effect.fnUntraced(function*(given) {
       const { shop } = given
       const notes = `create table "my notes" (id integer primary key, body)`
-      const trigger = (name: string): string =>
-        `create trigger ${name} after insert on "my notes" begin
+      const trigger = (name: string): string => `create trigger ${name} after insert on "my notes" begin
         insert into direct (rowid, body) values (new.id, new.body); end`
       const found = (index: string) => shop.all(`select rowid from ${index} where ${index} match 'tea'`)
       yield* shop.migrate(`${notes}; create view texts as select * from [My Notes];

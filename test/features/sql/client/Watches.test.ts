@@ -109,9 +109,11 @@ describe("a watch of a table", () => {
       const { cluster, order, shop } = yield* start({
         settings: { snapshotEntries: 4, logTailEntriesMax: 1, snapshotGrowthPercent: 0 }
       })
-      const watches = yield* Effect.forEach([true, false, false], (atLeader) =>
-        Effect.flatMap(passing(shop.startWatch("orders", { atLeader })), (it) =>
-          Effect.forkChild(first(it, 40))))
+      const watches = yield* Effect.forEach(
+        [true, false, false],
+        (atLeader) =>
+          Effect.flatMap(passing(shop.startWatch("orders", { atLeader })), (it) => Effect.forkChild(first(it, 40)))
+      )
       for (const id of cluster.ids) {
         yield* cluster.crash(id)
         for (let i = 0; i < 12; i++) {
@@ -119,8 +121,7 @@ describe("a watch of a table", () => {
         }
         yield* cluster.restart(id)
       }
-      yield* Effect.forEach(cluster.ids, (id) =>
-        cluster.crash(id))
+      yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
       yield* Effect.forEach(cluster.ids, cluster.restart)
       for (let i = 0; i < 4; i++) yield* order("last")
       for (const watch of watches) assert.deepEqual(ids(yield* passing(Fiber.join(watch))), upTo(40))

@@ -35,10 +35,7 @@ describe("the statements of SqlClient", () => {
       assert.deepEqual(yield* add(sql, "bob").raw, { changes: 1, lastInsertRowid: 2 })
       assert.deepEqual(yield* sql.withTransaction(add(sql, "eve").raw), { changes: 1, lastInsertRowid: 3 })
       const query = sql`select * from users where id < ${3}`
-      const rows = [{ id: 1, name: "it's" }, {
-        id: 2,
-        name: "bob"
-      }]
+      const rows = [{ id: 1, name: "it's" }, { id: 2, name: "bob" }]
       for (const read of [query, query.raw, query.unprepared, Stream.runCollect(query.stream)]) {
         assert.deepEqual(yield* read, rows)
       }

@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { DatabaseError, type SqlFailure } from "../../../../src/features/sql/client/DatabaseError.ts"
 import { toSqlError } from "../../../../src/features/sql/drivers/SqlErrors.ts"
 
-const other = (_tag: string, outcome: string) => ({ _tag, outcome, message: "text" }) as SqlFailure
+const other = (_tag: string, outcome: string) => ({ _tag, outcome, message: "text" }) as unknown as SqlFailure
 const refusal = (reason: DatabaseError["reason"]) => new DatabaseError({ reason, message: "text" })
 
 describe("a failure as a SqlError", () => {

@@ -9,8 +9,9 @@ import { workOf } from "./work.ts"
 
 const mib = 1 << 20
 
-const insert = (rows: number): string =>
-  `with recursive n (i) as (select 1 union all select i + 1 from n where i < ${rows})
+const insert = (
+  rows: number
+): string => `with recursive n (i) as (select 1 union all select i + 1 from n where i < ${rows})
    insert into t select zeroblob(100000) from n`
 
 /** Opens 2 MB of rows on a disk with 100 MiB free. The budget leaves `spareMib`. */

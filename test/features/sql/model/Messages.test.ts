@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { decodeCommand, decodeWork, encodeCommand, encodeWork } from "../../../../src/features/sql/model/Messages.ts"
 import type { Work } from "../../../../src/features/sql/model/Messages.ts"
+import { decodeCommand, decodeWork, encodeCommand, encodeWork } from "../../../../src/features/sql/model/Messages.ts"
 
 const statement = { sql: "select ?", values: [2] }
 

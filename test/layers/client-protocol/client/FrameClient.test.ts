@@ -134,10 +134,11 @@ describe("a connection with frames", () => {
       const good = yield* opened(url)
       // A request begins with four bytes for its id, and only a server sends answers.
       for (
-        const [kind, body] of [[ClientFrames.kinds.read, "abc"], [ClientFrames.kinds.answers, "abcdefgh"], [
-          99,
-          "abcd"
-        ]] as const
+        const [kind, body] of [
+          [ClientFrames.kinds.read, "abc"],
+          [ClientFrames.kinds.answers, "abcdefgh"],
+          [99, "abcd"]
+        ] as const
       ) {
         const bad = yield* RawSocket.upgraded(Number(new URL(url).port), path, ClientFrames.protocol)
         bad.send(Buffer.concat(Frames.encode(kind, Buffer.from(body))))

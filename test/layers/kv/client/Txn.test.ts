@@ -59,10 +59,13 @@ describe("the coordination store", () => {
       const { cluster, store } = yield* started
       const seen: Array<string> = []
       yield* Effect.forkScoped(
-        Stream.runForEach(store.watch("k/"), (change) =>
-          Effect.sync(() =>
-            seen.push(change.type === "put" ? `${change.key}=${text(change.value)}` : `-${change.key}`)
-          ))
+        Stream.runForEach(
+          store.watch("k/"),
+          (change) =>
+            Effect.sync(() =>
+              seen.push(change.type === "put" ? `${change.key}=${text(change.value)}` : `-${change.key}`)
+            )
+        )
       )
       yield* TestClock.adjust("1 second")
       for (let i = 0; i < 12; i++) {

@@ -89,11 +89,10 @@ describe("a lease", () => {
       leases.grant(2, 5000)
       yield* TestClock.adjust(4000)
       assert.strictEqual(keepAlive(2, 3900), 5000)
-      assert.deepStrictEqual([keeper.remainingMs(1), keeper.remainingMs(2), keeper.remainingMs(3)], [
-        1000,
-        4900,
-        undefined
-      ])
+      assert.deepStrictEqual(
+        [keeper.remainingMs(1), keeper.remainingMs(2), keeper.remainingMs(3)],
+        [1000, 4900, undefined]
+      )
       // An answer that was delayed does not shorten the time.
       assert.strictEqual(keepAlive(2, 100), 5000)
       yield* TestClock.adjust(20_000)

@@ -285,10 +285,10 @@ describe("watches and leases of the server", () => {
       )
       yield* commit(server, 4, { _tag: "RevokeLease", lease: 1 }, { _tag: "GrantLease", ttlMs: 70 })
       assert.deepStrictEqual(seen, [[1, 50], [3, 60], [1, undefined], [5, 70]])
-      assert.deepStrictEqual(Array.from(server.local.leases.all(), ([lease, { revision }]) => [lease, revision]), [[
-        3,
-        2
-      ], [5, 5]])
+      assert.deepStrictEqual(Array.from(server.local.leases.all(), ([lease, { revision }]) => [lease, revision]), [
+        [3, 2],
+        [5, 5]
+      ])
 
       const positions: Array<readonly [boolean, number, number]> = []
       const { changes } = server.local

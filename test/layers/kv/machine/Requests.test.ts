@@ -316,8 +316,10 @@ describe("a transaction", () => {
     Effect.gen(function*() {
       const server = yield* filled()
       const holds = (compare: Compare) =>
-        Effect.map(server.read(txn([compare], [])), (answer) =>
-          answer._tag === "Done" && answer.result._tag === "Ran" && answer.result.succeeded)
+        Effect.map(
+          server.read(txn([compare], [])),
+          (answer) => answer._tag === "Done" && answer.result._tag === "Ran" && answer.result.succeeded
+        )
       const none = range("x", "y")
       assert.isTrue(yield* holds(version(none, "=", 0)))
       assert.isFalse(yield* holds(version(none, ">", 0)))

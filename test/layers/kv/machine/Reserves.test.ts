@@ -66,16 +66,17 @@ describe.each(["a full quota", "a full store"] as const)("in %s", (name) => {
       yield* run(Effect.all([jobs.pause, jobs.retry("later"), jobs.remove("later"), jobs.resume]))
       yield* fill("x".repeat(500), { delay: "1 hour" })
       const report = (job: JobQueue.RunningJob) => Effect.all([job.progress("p".repeat(400)), job.log("l".repeat(400))])
-      const worker = yield* work(jobs, (payload, job) =>
-        Effect.andThen(report(job), Effect.delay(Effect.fail("e".repeat(300)), payload === "first" ? 2000 : 0)))
+      const worker = yield* work(
+        jobs,
+        (payload, job) =>
+          Effect.andThen(report(job), Effect.delay(Effect.fail("e".repeat(300)), payload === "first" ? 2000 : 0))
+      )
       yield* TestClock.adjust("1 second")
       assert.strictEqual(Option.getOrThrow(yield* run(jobs.get("first"))).progress, "p".repeat(400))
       assert.deepStrictEqual(yield* run(jobs.logs("first")), ["l".repeat(400)])
       yield* TestClock.adjust("5 seconds")
       yield* run(Fiber.interrupt(worker))
-      const errors = (yield* run(Stream.runCollect(jobs.jobs("failed")))).map(({ error }) =>
-        error?.includes("eeee")
-      )
+      const errors = (yield* run(Stream.runCollect(jobs.jobs("failed")))).map(({ error }) => error?.includes("eeee"))
       assert.deepStrictEqual(errors, Array.from({ length: added }, () => true))
       yield* run(jobs.retry("first"))
       assert.strictEqual(yield* run(jobs.retryFailed), added - 1)
@@ -203,13 +204,13 @@ describe("the results of children", () => {
       yield* run(jobs.add("3", { group: "g" }))
       yield* run(Effect.flip(Effect.forever(jobs.add("x".repeat(2000), { delay: "1 day" }))))
       const runs: Array<string> = []
-      yield* work(jobs, (payload) =>
-        Effect.as(Effect.sync(() => runs.push(payload)), payload === "large" ? "r".repeat(3500) : ""))
+      yield* work(
+        jobs,
+        (payload) => Effect.as(Effect.sync(() => runs.push(payload)), payload === "large" ? "r".repeat(3500) : "")
+      )
       yield* TestClock.adjust("48 seconds")
       assert.deepStrictEqual(
-        runs.filter(({ length }) =>
-          length === 1
-        ),
+        runs.filter(({ length }) => length === 1),
         ["1", "2", "3"]
       )
     }))

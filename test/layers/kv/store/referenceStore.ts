@@ -183,13 +183,10 @@ const executeOrThrow = (model: Model, command: BasicCommand, index: number): rea
       const lease = command.lease ?? index
       if (model.leases.has(lease)) return [model, { _tag: "LeaseExists", lease }]
       const leases = new Map(model.leases).set(lease, command.ttlMs)
-      return [{ ...model, leases }, {
-        _tag: "Granted",
-        revision: model.revision,
-        lease,
-        ttlMs: command.ttlMs,
-        grantRevision: index
-      }]
+      return [
+        { ...model, leases },
+        { _tag: "Granted", revision: model.revision, lease, ttlMs: command.ttlMs, grantRevision: index }
+      ]
     }
     case "RevokeLease": {
       if (!model.leases.has(command.lease)) return [model, { _tag: "LeaseNotFound", lease: command.lease }]

@@ -7,8 +7,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Timeline, WatchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
-import * as WatchFrames from "../../../../src/layers/kv/v2/WatchFrames.ts"
 import type { Change, WatchEvent } from "../../../../src/layers/kv/v2/WatchFrames.ts"
+import * as WatchFrames from "../../../../src/layers/kv/v2/WatchFrames.ts"
 import type * as WatchHub from "../../../../src/layers/kv/watches/WatchHub.ts"
 
 export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"))

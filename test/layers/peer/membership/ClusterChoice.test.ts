@@ -129,10 +129,9 @@ describe("an existing cluster", () => {
       choice.endGracePeriod()
       return choice.verdict
     }
-    assert.deepStrictEqual([verdictAfter("Member"), verdictAfter(undefined), verdictAfter("New")], [
-      "Waits",
-      "Waits",
-      "Begins"
-    ])
+    assert.deepStrictEqual(
+      [verdictAfter("Member"), verdictAfter(undefined), verdictAfter("New")],
+      ["Waits", "Waits", "Begins"]
+    )
   })
 })

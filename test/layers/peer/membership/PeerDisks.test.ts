@@ -80,17 +80,19 @@ for (const [kind, layer] of layers) {
             const { configuration, start, urls } = yield* cluster()
             const n1 = yield* start("n1")
             yield* n1.reconfigure(configuration("n1", "n2"))
-            const { url } = yield* runAndStop(Effect.tap(start("n2"), (n2) =>
-              Effect.flatMap(listen(n2), (events) =>
-                sendUntilReceived(n1, "n2", heartbeat(1), events))))
+            const { url } = yield* runAndStop(
+              Effect.tap(
+                start("n2"),
+                (n2) => Effect.flatMap(listen(n2), (events) => sendUntilReceived(n1, "n2", heartbeat(1), events))
+              )
+            )
             const lost = yield* listen(n1)
             const port = Number(new URL(url).port)
             const n2 = yield* startNode({ id: "n2", urls: new Map(), port, disk: newDisk("n2") })
             const events = yield* listen(n2)
             for (let attempts = 0; attempts < 3; attempts++) {
               yield* n1.send("n2", heartbeat(2))
-              yield* takeUntil(lost, ({ _tag }) =>
-                _tag === "PeerLost")
+              yield* takeUntil(lost, ({ _tag }) => _tag === "PeerLost")
             }
             const line = yield* takeLine(lines, "n1", "a peer has another disk than before and takes no part")
             assert.include(String(line.annotations["reason"]), "n1 knows n2 with another disk")

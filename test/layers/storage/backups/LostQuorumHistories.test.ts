@@ -59,9 +59,14 @@ describe("a client of the lost servers", () => {
           const directory = Path.join(root, "n1")
           const lost = Path.join(root, "lost")
           const common = yield* start(directory, machine)
-          const { revision: certain } = yield* Effect.flatMap(storeOf(common), (store) =>
-            Effect.map(store.propose(write(put("common", "1"))), (done) =>
-              done._tag === "Done" ? done : assert.fail(done._tag)))
+          const { revision: certain } = yield* Effect.flatMap(
+            storeOf(common),
+            (store) =>
+              Effect.map(
+                store.propose(write(put("common", "1"))),
+                (done) => done._tag === "Done" ? done : assert.fail(done._tag)
+              )
+          )
           yield* common.node.takeSnapshot
           yield* common.stop
           Fs.cpSync(directory, lost, { recursive: true })
@@ -73,10 +78,8 @@ describe("a client of the lost servers", () => {
           for (const restarts of [0, 1]) {
             const server = yield* start(directory)
             const store = yield* storeOf(server)
-            const read = (operation: Operation) =>
-              store.read({ _tag: "Run", operation })
-            const tagOf = (command: StoreCommand) =>
-              Effect.map(store.propose(command), ({ _tag }) => _tag)
+            const read = (operation: Operation) => store.read({ _tag: "Run", operation })
+            const tagOf = (command: StoreCommand) => Effect.map(store.propose(command), ({ _tag }) => _tag)
             for (const to of ["Revision", "CreateRevision"] as const) {
               const stale = txn([revisionIs("account", to, held.revision)], [put("account", "wrong")])
               const done = yield* store.propose(write(stale))

@@ -27,8 +27,11 @@ const saved = Effect.fnUntraced(function*(root: string, of: Backups.Saved = Back
 
 const restore = (path: string, directory: string, given: Partial<Restore.Options> = {}) =>
   Effect.scoped(
-    Effect.flatMap(BackupFile.open(path), (backup) =>
-      Restore.restore(backup, { directory, nodeId: "n1", urls, skippedIndices: 1000, segmentBytes, ...given }))
+    Effect.flatMap(
+      BackupFile.open(path),
+      (backup) =>
+        Restore.restore(backup, { directory, nodeId: "n1", urls, skippedIndices: 1000, segmentBytes, ...given })
+    )
   )
 
 /** Returns the state that a server finds when it starts in `directory`. */

@@ -232,11 +232,11 @@ describe("snapshots with a database", () => {
         note(ofLeader)
         return image
       })
-      const image = yield* session(layerOf(yield* memoryDirectory), (leader) =>
-        session(layerOf(directory), (storage) => script(leader, storage)))
-      assert.isTrue(run.some(({ _tag }) =>
-        _tag === "Truncate"
-      ))
+      const image = yield* session(
+        layerOf(yield* memoryDirectory),
+        (leader) => session(layerOf(directory), (storage) => script(leader, storage))
+      )
+      assert.isTrue(run.some(({ _tag }) => _tag === "Truncate"))
       const seen = new Set<string>()
       for (const crash of powerLosses(run, basename(directory), image)) {
         const durable = saved.findLastIndex(({ changes }) => changes <= crash.changes) + 1
@@ -272,18 +272,21 @@ describe("a damaged page", () => {
       Effect.gen(function*() {
         const directory = yield* memoryDirectory
         const model = new Model(130)
-        yield* session(layerOf(directory, kind === "a flipped bit" ? "Whole" : "Blocks"), (storage) =>
-          Effect.gen(function*() {
-            yield* model.save(storage)
-            damages[kind](directory)
-            assert.match((yield* Effect.flip(latestOf(storage))).path, /\.snapshot$/)
-            yield* defined(storage.pages).check
-            yield* defined(storage.pages).damageFound
-            assert.match(defined(storage.pages).damage() ?? "", /pages is damaged at byte/)
-            const bytes = yield* model.save(storage)
-            assert.isUndefined(defined(storage.pages).damage())
-            assert.isTrue((yield* latestOf(storage)).equals(bytes))
-          }))
+        yield* session(
+          layerOf(directory, kind === "a flipped bit" ? "Whole" : "Blocks"),
+          (storage) =>
+            Effect.gen(function*() {
+              yield* model.save(storage)
+              damages[kind](directory)
+              assert.match((yield* Effect.flip(latestOf(storage))).path, /\.snapshot$/)
+              yield* defined(storage.pages).check
+              yield* defined(storage.pages).damageFound
+              assert.match(defined(storage.pages).damage() ?? "", /pages is damaged at byte/)
+              const bytes = yield* model.save(storage)
+              assert.isUndefined(defined(storage.pages).damage())
+              assert.isTrue((yield* latestOf(storage)).equals(bytes))
+            })
+        )
       })
   )
 
@@ -291,8 +294,10 @@ describe("a damaged page", () => {
     Effect.gen(function*() {
       const directory = yield* memoryDirectory
       const model = new Model(10)
-      yield* session(layerOf(directory), (storage) =>
-        Effect.andThen(storage.persist(writeOf(entriesOf(1, 1, 1))), model.save(storage)))
+      yield* session(
+        layerOf(directory),
+        (storage) => Effect.andThen(storage.persist(writeOf(entriesOf(1, 1, 1))), model.save(storage))
+      )
       damage(directory, "page 7;")
       // A restored server has no such file.
       Fs.rmSync(snapshotIn(directory).replace(/snapshot$/, "checksums"))

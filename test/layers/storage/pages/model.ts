@@ -98,10 +98,13 @@ export class Model {
     const content = () =>
       SessionContent.write(
         new Sessions().capture(),
-        NamedContent.write([{ name: "sql.shop", level: 0, index: 1 }], [
-          Stream.make(Buffer.from(`keys at ${of.last.index}`)),
-          pagesOf(Stream.fromIterable(slices, { chunkSize: 1 }), names)
-        ]),
+        NamedContent.write(
+          [{ name: "sql.shop", level: 0, index: 1 }],
+          [
+            Stream.make(Buffer.from(`keys at ${of.last.index}`)),
+            pagesOf(Stream.fromIterable(slices, { chunkSize: 1 }), names)
+          ]
+        ),
         level
       )
     const { reads } = this

@@ -235,10 +235,13 @@ describe("StorageFile, after a power loss", () => {
         const names = [...imageOf(directory).keys()]
         assert.isTrue(names.every((name) => /^\d{15}(?:\.wal|-\d+\.snapshot)$/.test(name)), names.join())
         assert.isAtMost(names.filter((name) => name.endsWith(".snapshot")).length, 1, crash.what)
-        yield* session(layerOf(directory), (_, recovered) =>
-          Effect.sync(() =>
-            assert.strictEqual(print({ ...recovered, latest: recovered.snapshot.last }), print(before), crash.what)
-          ))
+        yield* session(
+          layerOf(directory),
+          (_, recovered) =>
+            Effect.sync(() =>
+              assert.strictEqual(print({ ...recovered, latest: recovered.snapshot.last }), print(before), crash.what)
+            )
+        )
       }
     }).pipe(quietly), { tags: "long/faults", timeout: 120_000 })
 

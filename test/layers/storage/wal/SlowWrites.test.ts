@@ -11,17 +11,23 @@ describe("writes to the log", () => {
       const lines: Array<unknown> = []
       const logger = Logger.make(({ message }) => void lines.push(message))
       const written = (slowWriteMs: number) =>
-        Effect.flatMap(temporaryDirectory, (directory) =>
-          session(StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", slowWriteMs }), (storage) =>
-            Effect.gen(function*() {
-              const before = storage.writes?.bytes.counts[0] ?? 0
-              for (let i = 1; i <= 3; i++) {
-                yield* storage.persist(writeOf([entryAt(1, i, 5)]))
-              }
-              const { bytes, seconds } = storage.writes ?? assert.fail("nothing is counted")
-              assert.strictEqual((bytes.counts[0] ?? 0) - before, 3)
-              assert.isAbove(seconds.sum, 0)
-            }))).pipe(Effect.provide(Logger.layer([logger])))
+        Effect.flatMap(
+          temporaryDirectory,
+          (directory) =>
+            session(
+              StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", slowWriteMs }),
+              (storage) =>
+                Effect.gen(function*() {
+                  const before = storage.writes?.bytes.counts[0] ?? 0
+                  for (let i = 1; i <= 3; i++) {
+                    yield* storage.persist(writeOf([entryAt(1, i, 5)]))
+                  }
+                  const { bytes, seconds } = storage.writes ?? assert.fail("nothing is counted")
+                  assert.strictEqual((bytes.counts[0] ?? 0) - before, 3)
+                  assert.isAbove(seconds.sum, 0)
+                })
+            )
+        ).pipe(Effect.provide(Logger.layer([logger])))
       yield* written(60_000)
       assert.deepStrictEqual(lines, [])
       yield* written(0)

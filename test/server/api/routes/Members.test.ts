@@ -62,11 +62,14 @@ describe("/v1/members", () => {
       const { url } = yield* three
       const added = yield* post(`${url}/v1/members`, { id: "n4", url: "http://N4:80/" })
       const { index, members } = json(added) as Members
-      assert.deepStrictEqual([added.status, index, members[3]], [200, 1, {
-        id: "n4",
-        url: "http://n4",
-        role: "joining"
-      }])
+      assert.deepStrictEqual(
+        [added.status, index, members[3]],
+        [200, 1, {
+          id: "n4",
+          url: "http://n4",
+          role: "joining"
+        }]
+      )
       const learner = yield* post(`${url}/v1/members`, { id: "n5", url: "http://n5:1", becomes: "learner" })
       assert.strictEqual(rolesOf(learner)["n5"], "learner")
       assert.strictEqual(rolesOf(yield* post(`${url}/v1/members`, { id: "n4", url: "http://n4" }))["n4"], "joining")
@@ -228,8 +231,11 @@ describe("a change that cannot be made", () => {
       const { url } = yield* start({ node: follower, urlOf: () => leader.url })
       const curl = (...args: ReadonlyArray<string>) =>
         Effect.callback<string, Error>((resume) => {
-          execFile("curl", ["-sSL", "--max-time", "20", ...args], (error, stdout) =>
-            resume(error ? Effect.fail(error) : Effect.succeed(stdout)))
+          execFile(
+            "curl",
+            ["-sSL", "--max-time", "20", ...args],
+            (error, stdout) => resume(error ? Effect.fail(error) : Effect.succeed(stdout))
+          )
         })
       const body = ["-X", "POST", "-d", "{\"id\":\"n4\",\"url\":\"http://n4\"}"]
       assert.include(yield* curl(...body, `${url}/v1/members?dry-run=true`), "\"dryRun\":true")

@@ -47,16 +47,19 @@ describe("POST /v1/txn", () => {
           }
         ]
       })
-      assert.deepStrictEqual([status, outcome], [200, {
-        succeeded: true,
-        revision: 2,
-        results: [
-          { previous: item("q", "3", 1) },
-          { deleted: 2, previous: [item("p/1", "1", 1), item("p/2", "2", 1)] },
-          { items: [{ key: "q", revision: 2, createRevision: 1, version: 2 }], count: 1, more: false },
-          { succeeded: true, results: [{ items: [], count: 1, more: false }] }
-        ]
-      }])
+      assert.deepStrictEqual(
+        [status, outcome],
+        [200, {
+          succeeded: true,
+          revision: 2,
+          results: [
+            { previous: item("q", "3", 1) },
+            { deleted: 2, previous: [item("p/1", "1", 1), item("p/2", "2", 1)] },
+            { items: [{ key: "q", revision: 2, createRevision: 1, version: 2 }], count: 1, more: false },
+            { succeeded: true, results: [{ items: [], count: 1, more: false }] }
+          ]
+        }]
+      )
     }))
 
   it.live("name the key that a put needs, in base64 if it is not text", () =>
@@ -76,8 +79,10 @@ describe("POST /v1/txn", () => {
       yield* ask("POST", "/v1/txn", { then: [{ put: { key: "a", value: base64("b"), lease } }] })
       yield* ask("POST", "/v1/txn", { then: [{ put: { key: "a", keepValue: true, keepLease: true } }] })
       const holds = (compare: object) =>
-        Effect.map(ask("POST", "/v1/txn", { compare: [compare], then: [] }), ([, outcome]) =>
-          (outcome as { succeeded: boolean }).succeeded)
+        Effect.map(
+          ask("POST", "/v1/txn", { compare: [compare], then: [] }),
+          ([, outcome]) => (outcome as { succeeded: boolean }).succeeded
+        )
       for (
         const [compare, expected] of [
           [{ key: "a", revision: 3 }, true],

@@ -65,9 +65,11 @@ describe("a response with keys", () => {
       const { ask, keys, store, url } = yield* filled()
       const { revision } = store.local.state
       const [status, all] = yield* ask("POST", "/v1/txn", {
-        then: [{ get: { prefix: "k" } }, { get: { key: "a" } }, {
-          txn: { then: [{ get: { prefix: "", keysOnly: true } }] }
-        }]
+        then: [
+          { get: { prefix: "k" } },
+          { get: { key: "a" } },
+          { txn: { then: [{ get: { prefix: "", keysOnly: true } }] } }
+        ]
       })
       assert.strictEqual(status, 200)
       const [first] = (yield* ask("POST", "/v1/txn", { then: [{ get: { prefix: "k", limit: 1 } }] }))

@@ -82,11 +82,10 @@ describe("the JSON gateway", () => {
       for (const prefixed of [path, "/v3beta/kv/range"]) {
         for (const name of ["sort_order", "sortOrder"]) {
           const got = yield* post(url + prefixed, `{"key":"Zm9v","limit":"7","${name}":"DESCEND","later_field":[]}`)
-          assert.deepStrictEqual([got.status, got.headers["content-type"], json(got)], [
-            200,
-            "application/json",
-            expected
-          ])
+          assert.deepStrictEqual(
+            [got.status, got.headers["content-type"], json(got)],
+            [200, "application/json", expected]
+          )
         }
       }
     }))
@@ -218,10 +217,9 @@ describe("the JSON gateway", () => {
       assert.deepStrictEqual([second.clientPort, third.clientPort], [first.clientPort, first.clientPort])
     }), { tags: "slow" })
 
-  it.live("ignores an upgrade to h2c, also on a Node without shouldUpgradeCallback", () =>
+  it.live("ignores an upgrade to h2c", () =>
     Effect.gen(function*() {
-      const { server, url } = yield* start({ methods: [read] })
-      Object.assign(server, { shouldUpgradeCallback: () => true })
+      const { url } = yield* start({ methods: [read] })
       const upgrade = { connection: "Upgrade", upgrade: "h2c" }
       assert.strictEqual((yield* post(url + path, "{\"limit\":1}", upgrade)).status, 200)
       assert.strictEqual((yield* post(url + path, "{\"limit\":1}", { ...upgrade, origin: "null" })).status, 403)
@@ -259,13 +257,14 @@ describe("the JSON gateway", () => {
 describe("streams of the JSON gateway", () => {
   it.live("answer each request while the client sends further ones", () =>
     Effect.gen(function*() {
-      const echo = streaming({ ...described, kind: "bidi" }, (requests) =>
-        Stream.map(requests, ({ key, limit }) => ({ hash: Number(limit) + key.length })))
+      const echo = streaming(
+        { ...described, kind: "bidi" },
+        (requests) => Stream.map(requests, ({ key, limit }) => ({ hash: Number(limit) + key.length }))
+      )
       const { url } = yield* start({ methods: [echo] })
       const { heard, say } = yield* connect(url)
       say(head + chunked("{\"limit\":1}").join(""))
-      yield* until("the first response", () =>
-        heard().includes("{\"result\":{\"hash\":1}}\n"))
+      yield* until("the first response", () => heard().includes("{\"result\":{\"hash\":1}}\n"))
       say(chunked(" {\"limit\":\"2\",\"x\":\"}\\\"{\"}{\"li", "mit\":3}\n{\"limit\":4,\"x\":{}}").join(""))
       yield* until("the fourth response", () => heard().includes("{\"result\":{\"hash\":4}}\n"))
       say(chunked("").join(""))
@@ -275,9 +274,15 @@ describe("streams of the JSON gateway", () => {
 
   it.live("begin with an HTTP status for an error, and end with a line for a later one", () =>
     Effect.gen(function*() {
-      const failing = streaming({ ...described, kind: "serverStream" }, (requests) =>
-        Stream.flatMap(requests, ({ limit }) =>
-          Stream.concat(limit === 0n ? Stream.empty : Stream.succeed({ hash: 5 }), Stream.fail(Errors.compacted()))))
+      const failing = streaming(
+        { ...described, kind: "serverStream" },
+        (requests) =>
+          Stream.flatMap(
+            requests,
+            ({ limit }) =>
+              Stream.concat(limit === 0n ? Stream.empty : Stream.succeed({ hash: 5 }), Stream.fail(Errors.compacted()))
+          )
+      )
       const { url } = yield* start({ methods: [failing] })
       const error = {
         error: { grpc_code: 11, http_code: 400, message: Errors.compacted().message, http_status: "Bad Request" }
@@ -285,9 +290,7 @@ describe("streams of the JSON gateway", () => {
       const first = yield* post(url + path, "{}")
       assert.deepStrictEqual([first.status, json(first)], [400, error])
       const later = yield* post(url + path, "{\"limit\":1}")
-      const lines = later.body.toString().trim().split("\n").map((line) =>
-        JSON.parse(line) as unknown
-      )
+      const lines = later.body.toString().trim().split("\n").map((line) => JSON.parse(line) as unknown)
       assert.deepStrictEqual([later.status, lines], [200, [{ result: { hash: 5 } }, error]])
     }))
 

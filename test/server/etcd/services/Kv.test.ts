@@ -45,11 +45,10 @@ describe("KV", () => {
       const again = yield* put({ key: bytes("a"), value: bytes("a2"), prevKv: true })
       assert.strictEqual(text(again.prevKv?.value), "a1")
       const [found] = (yield* range({ key: bytes("a") })).kvs
-      assert.deepStrictEqual([text(found?.value), found?.version, found?.modRevision], [
-        "a2",
-        2n,
-        again.header?.revision
-      ])
+      assert.deepStrictEqual(
+        [text(found?.value), found?.version, found?.modRevision],
+        ["a2", 2n, again.header?.revision]
+      )
       const before = yield* range({ key: bytes("a"), revision: again.prevKv?.modRevision ?? 0n })
       assert.strictEqual(text(before.kvs[0]?.value), "a1")
 

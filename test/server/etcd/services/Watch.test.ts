@@ -239,11 +239,12 @@ describe("a request for progress, on which Kubernetes relies from etcd 3.4.31 on
         create({ key: bytes(key), startRevision: revisions[0] ?? 0n })
         askProgress()
         const seen: Array<bigint | undefined> = []
-        const kept = Effect.tap(take, ({ events }) =>
-          Effect.sync(() => seen.push(...events.map(({ kv }) => kv?.modRevision))))
+        const kept = Effect.tap(
+          take,
+          ({ events }) => Effect.sync(() => seen.push(...events.map(({ kv }) => kv?.modRevision)))
+        )
         const { header } = yield* Effect.repeat(kept, {
-          until: ({ watchId }) =>
-            watchId === -1n
+          until: ({ watchId }) => watchId === -1n
         })
         assert.deepStrictEqual([seen, header?.revision], [expected, revisions.at(-1)])
       }

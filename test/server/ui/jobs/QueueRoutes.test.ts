@@ -110,10 +110,11 @@ describe("GET /ui/queues/jobs", () => {
         yield* TestClock.adjust("1 second")
       }
       const { json: { jobs: completed, next, queue: counts } } = yield* jobs("completed")
-      assert.deepStrictEqual(completed.map(({ id, result }) => [id, result]), [["b", "\"b\""], ["a", "\"a\""], [
-        "c",
-        "\"c\""
-      ]])
+      assert.deepStrictEqual(completed.map(({ id, result }) => [id, result]), [
+        ["b", "\"b\""],
+        ["a", "\"a\""],
+        ["c", "\"c\""]
+      ])
       assert.strictEqual(next, null)
       assert.deepInclude(counts, { completed: 3, failed: 3 })
       const { json: { jobs: failed } } = yield* jobs("failed")
@@ -219,11 +220,14 @@ describe("GET /ui/queues/activity", () => {
       yield* TestClock.adjust("2 seconds")
       const parent = yield* activity("parent")
       assert.deepInclude(parent, { parent: null, childCount: 102, completed: 1, logs: [] })
-      assert.deepStrictEqual([parent.children.length, parent.children[0]], [100, {
-        queue: name,
-        id: "bad",
-        state: "failed"
-      }])
+      assert.deepStrictEqual(
+        [parent.children.length, parent.children[0]],
+        [100, {
+          queue: name,
+          id: "bad",
+          state: "failed"
+        }]
+      )
       assert.include(parent.failure, "no paper")
       assert.deepInclude(yield* activity("bad"), { parent: { queue: name, id: "parent" }, logs: ["bad"] })
       assert.deepInclude((yield* activity("bad")).errors[0], { attempt: 1, tag: "string", message: "no paper" })

@@ -132,13 +132,18 @@ it.effect("a test cluster finds a variable outside of the state", () =>
 it.effect("the simulation of a service audits its machines", () =>
   Effect.gen(function*() {
     const times = { initial: [], apply: (state: Array<number>) => void state.push(Date.now()) }
-    const { message } = yield* Effect.flip(Simulation.checkService({
-      machines: { times },
-      world: () => ({}),
-      layer: () => Layer.empty,
-      request: () => Effect.flatMap(RaftClient, (client) => PlainMachine.on(client, "times").propose(null)),
-      rules: { holds: () => true }
-    }, { seeds: 1, size: 1, kinds: [] }))
+    const { message } = yield* Effect.flip(
+      Simulation.checkService(
+        {
+          machines: { times },
+          world: () => ({}),
+          layer: () => Layer.empty,
+          request: () => Effect.flatMap(RaftClient, (client) => PlainMachine.on(client, "times").propose(null)),
+          rules: { holds: () => true }
+        },
+        { seeds: 1, size: 1, kinds: [] }
+      )
+    )
     assert.include(message, "It calls Date.now()")
   }))
 

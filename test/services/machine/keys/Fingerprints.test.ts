@@ -200,8 +200,11 @@ describe("a repetition", () => {
       const { layerClient, layerRpc, protocol } = withExtras.definition
       const filled = ["/cents", "/discount", "/gifts"]
       const claiming = (payload: object) =>
-        Effect.flatMap(protocol.accessHandler("Pay" as "Total"), (handler) =>
-          outcomeOf(handler({ ...a, gifts: [], ...payload, "~filled": filled } as never, {} as never) as never))
+        Effect.flatMap(
+          protocol.accessHandler("Pay" as "Total"),
+          (handler) =>
+            outcomeOf(handler({ ...a, gifts: [], ...payload, "~filled": filled } as never, {} as never) as never)
+        )
           .pipe(Effect.provide(Layer.provide(layerRpc, layerClient())))
       assert.strictEqual(yield* claiming({}), 100)
       for (const other of [{ cents: 999 }, { discount: 50 }, { gifts: ["tea"] }]) {

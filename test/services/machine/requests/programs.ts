@@ -2,8 +2,8 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { passingAll } from "../../../../src/services/composition/Marks.ts"
-import type { Target } from "../../../../src/services/StateMachine.ts"
 import type * as StateMachine from "../../../../src/services/StateMachine.ts"
+import type { Target } from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 
 export const passing = <F extends object>(propose: F): F => passingAll({ propose }).propose

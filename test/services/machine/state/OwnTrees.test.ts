@@ -6,7 +6,7 @@ import { skipping } from "../../../../src/services/machine/state/OwnTrees.ts"
 
 const skips = ({ ast }: Schema.Constraint, value: unknown): boolean =>
   skipping(ast, () => "converted")(value, begin()) ===
-    value
+  value
 
 const Account = Schema.Struct({ cents: Schema.Int, note: Schema.optional(Schema.String) })
 

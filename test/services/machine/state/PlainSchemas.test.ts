@@ -15,9 +15,10 @@ const checksummed = (schema: AnySchema, state: unknown) =>
 
 const isAsCopy = Effect.fnUntraced(function*(schema: AnySchema, state: unknown) {
   const { decode, encode } = StateContent.make(schema)
-  assert.deepStrictEqual([...yield* checksummed(schema, state)], [
-    ...encode(decode(encode(state, latestEncodings.hashedCopy)), StateEncoding.unordered)
-  ])
+  assert.deepStrictEqual(
+    [...yield* checksummed(schema, state)],
+    [...encode(decode(encode(state, latestEncodings.hashedCopy)), StateEncoding.unordered)]
+  )
 })
 
 const counts = (length: number) => HashMap.fromIterable(Array.from({ length }, (_, i) => [`key ${i}`, i] as const))

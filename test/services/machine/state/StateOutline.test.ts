@@ -94,10 +94,10 @@ const cases: Record<string, Record<string, readonly [Side, Side]>> = {
     ],
     "a conversion": [old, [Converted, { name: "a" }]],
     "a class for a struct": [old, [Before, new Before(order)]],
-    "another collection": [[Schema.ReadonlyMap(id, Schema.Int), new Map(pairs)], [
-      Schema.HashMap(id, Schema.Int),
-      HashMap.make(...pairs)
-    ]],
+    "another collection": [
+      [Schema.ReadonlyMap(id, Schema.Int), new Map(pairs)],
+      [Schema.HashMap(id, Schema.Int), HashMap.make(...pairs)]
+    ],
     "another type of an optional field": [
       withNote(Schema.optionalKey(Schema.Unknown), { note: "" }),
       withNote(Schema.optionalKey(id), { note: "" })

@@ -18,10 +18,12 @@ const zonedAt = (ms: number): DateTime.Zoned => DateTime.setZoneOffset(timeAt(ms
 
 describe("irregular times", () => {
   it("get the new format only beyond the range that earlier versions read", () => {
-    const edges = [[timeAt, 8.64e15], [timeAt, -8.64e15], [zonedAt, 8.64e15 - 50.4e6], [
-      zonedAt,
-      43.2e6 - 8.64e15
-    ]] as const
+    const edges = [
+      [timeAt, 8.64e15],
+      [timeAt, -8.64e15],
+      [zonedAt, 8.64e15 - 50.4e6],
+      [zonedAt, 43.2e6 - 8.64e15]
+    ] as const
     for (const [make, edge] of edges) {
       for (const [ms, mark] of [[edge, "tree 1"], [edge + Math.sign(edge), "tree 4"]] as const) {
         const bytes = encode(make(ms), beforePreciseValues.snapshot)

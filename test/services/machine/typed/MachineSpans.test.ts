@@ -21,11 +21,10 @@ describe("a typed state machine", () => {
       const { propose, read, readStale } = Total.on(client)
       const all = Effect.all([propose({ _tag: "Add", amount: 2 }), read(), readStale()])
       assert.include(yield* TestCluster.whileTimePasses(inSpan("caller")(all)), 2)
-      assert.includeMembers([...below("caller")], [
-        "machine/propose > titan.write > titan.propose",
-        "machine/read > titan.read",
-        "machine/readStale > titan.read"
-      ])
+      assert.includeMembers(
+        [...below("caller")],
+        ["machine/propose > titan.write > titan.propose", "machine/read > titan.read", "machine/readStale > titan.read"]
+      )
       const span = find("machine/propose")
       assert.strictEqual(span.kind, "client")
       assert.deepStrictEqual(attributesOf(span), {

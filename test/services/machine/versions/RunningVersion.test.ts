@@ -108,12 +108,17 @@ describe("a switch", () => {
 
   it.effect("changes the roles, limits, hashes and audit", () =>
     Effect.gen(function*() {
-      const { apply, machine } = yield* built(upgraded({}, {
-        roles: { command: () => "admin" },
-        shrinks: () => true,
-        isFullFor: (_: unknown, { total2 }: { total2: number }) => total2 > 1000,
-        apply: (state: { total2: number }) => ({ state, result: state.total2++ })
-      }))
+      const { apply, machine } = yield* built(
+        upgraded(
+          {},
+          {
+            roles: { command: () => "admin" },
+            shrinks: () => true,
+            isFullFor: (_: unknown, { total2 }: { total2: number }) => total2 > 1000,
+            apply: (state: { total2: number }) => ({ state, result: state.total2++ })
+          }
+        )
+      )
       const problems: Array<string> = []
       machine.audit?.((problem) => problems.push(problem))
       const one = add(2, 1)

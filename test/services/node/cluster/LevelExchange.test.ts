@@ -46,10 +46,13 @@ describe("nodes over a transport that announces no levels", () => {
   it.effect("open a machine although messages are lost and repeated, and then ask no more", () =>
     Effect.gen(function*() {
       let notes = 0
-      const { cluster, visit } = yield* start({}, {
-        network: { lossProbability: 0.3, duplicateProbability: 0.3, delayMsMax: 20 },
-        tap: ({ message }) => void (notes += Number(noteIn(message)?.topic.startsWith("levels") === true))
-      })
+      const { cluster, visit } = yield* start(
+        {},
+        {
+          network: { lossProbability: 0.3, duplicateProbability: 0.3, delayMsMax: 20 },
+          tap: ({ message }) => void (notes += Number(noteIn(message)?.topic.startsWith("levels") === true))
+        }
+      )
       assert.strictEqual(yield* visit, 1)
       cluster.network.setFaults({ lossProbability: 0 })
       yield* TestClock.adjust("2 seconds")

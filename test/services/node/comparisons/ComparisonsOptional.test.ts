@@ -47,12 +47,12 @@ it.effect("a new optional field of the state and of timers raises no alarm after
 
 it.effect("only machines without optional fields keep the hash format of 0.3.0", () =>
   Effect.gen(function*() {
-    const machines = yield* Effect.forEach([First, Second], ({ layer }) =>
-      Effect.provide(StateMachine.StateMachine, layer))
+    const machines = yield* Effect.forEach(
+      [First, Second],
+      ({ layer }) => Effect.provide(StateMachine.StateMachine, layer)
+    )
     assert.deepStrictEqual(
-      machines.map(({ stateHashing }) =>
-        JSON.parse(stateHashing?.version ?? "")[0]
-      ),
+      machines.map(({ stateHashing }) => JSON.parse(stateHashing?.version ?? "")[0]),
       [1, 2]
     )
   }))

@@ -197,9 +197,12 @@ describe("a disk that is at one write for two election timeouts", () => {
   it.effect("is reported to a leader with every tick, before the waiting proposals, and to no other server", () =>
     Effect.gen(function*() {
       for (
-        const [initial, expected] of [[leading().state("n1"), ["DiskStalled", "Propose"]], [node(), [
-          "Propose"
-        ]]] as const
+        const [initial, expected] of [
+          [leading().state("n1"), ["DiskStalled", "Propose"]],
+          [node(), [
+            "Propose"
+          ]]
+        ] as const
       ) {
         const { given, loop, seen } = yield* looping([], { ...initial, deadlineMs: Infinity })
         yield* Effect.forkChild(loop.run(() => Effect.void), { startImmediately: true })

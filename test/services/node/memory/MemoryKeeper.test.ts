@@ -176,11 +176,10 @@ it.effect("full servers keep their leader, and give V8 a reason to collect", () 
     yield* collect(800_000, others(cluster, roomy))
     heapOf(leader).littered = 0
     yield* TestClock.adjust(11_000)
-    assert.deepStrictEqual([yield* leaderOf(cluster), heapOf(leader).littered > 0, heapOf(roomy).littered], [
-      leader,
-      true,
-      0
-    ])
+    assert.deepStrictEqual(
+      [yield* leaderOf(cluster), heapOf(leader).littered > 0, heapOf(roomy).littered],
+      [leader, true, 0]
+    )
   }))
 
 it.effect("a read that has begun keeps the keys of a dropped store", () =>

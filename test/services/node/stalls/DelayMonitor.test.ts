@@ -65,13 +65,14 @@ describe("a cluster on busy machines", () => {
     "needs at most one election to adapt, whichever servers are how slow",
     () =>
       Effect.gen(function*() {
-        const speeds = [[900, 900, 900], [900, 0, 0], [0, 900, 900], [200, 600, 1200], [1200, 600, 200], [
-          900,
-          0,
-          0,
-          900,
-          900
-        ]]
+        const speeds = [
+          [900, 900, 900],
+          [900, 0, 0],
+          [0, 900, 900],
+          [200, 600, 1200],
+          [1200, 600, 200],
+          [900, 0, 0, 900, 900]
+        ]
         for (const [seed, pauses] of [...speeds, ...speeds, ...speeds].entries()) {
           yield* Effect.scoped(Effect.gen(function*() {
             const on = yield* stage({ seed, size: pauses.length, settings: { leaseReads: true } })

@@ -69,12 +69,13 @@ describe("an upgrade without isKnown", () => {
         const delayed = Effect.map(Transport, (inner): Transport["Service"] => ({
           ...inner,
           supportedMachines: () => new Map(isOpen ? inner.supportedMachines?.() : []),
-          contacts: Effect.map(inner.contacts, (all) =>
-            all.map((one) => isOpen ? one : { ...one, problem: "Unreachable" }))
+          contacts: Effect.map(
+            inner.contacts,
+            (all) => all.map((one) => isOpen ? one : { ...one, problem: "Unreachable" })
+          )
         }))
         const cluster = used({
-          transport: (_, own) =>
-            Layer.provide(Layer.effect(Transport, delayed), own)
+          transport: (_, own) => Layer.provide(Layer.effect(Transport, delayed), own)
         })
         const refusal = yield* deployCarelessly(Effect.tap(cluster, () => {
           isOpen = false

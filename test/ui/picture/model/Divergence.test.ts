@@ -42,10 +42,12 @@ describe("the first difference between state machines", () => {
 
 describe("a state machine", () => {
   it("is put together from its parts, whatever their names", () => {
-    const state = new Map<string, Json>([["term", 1], ["machine.a.b", 1], ["machine[\"x.y\"].c", "d"], [
-      "machine.__proto__",
-      2
-    ]])
+    const state = new Map<string, Json>([
+      ["term", 1],
+      ["machine.a.b", 1],
+      ["machine[\"x.y\"].c", "d"],
+      ["machine.__proto__", 2]
+    ])
     assert.strictEqual(JSON.stringify(machineOf(state)), `{"a":{"b":1},"x.y":{"c":"d"},"__proto__":2}`)
     assert.strictEqual(machineOf(new Map([["machine", 5]])), 5)
     assert.strictEqual(machineOf(new Map([["machines", 5]])), undefined)

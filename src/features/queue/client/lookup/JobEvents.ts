@@ -52,10 +52,10 @@ const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<st
 /** Returns all events from the revision `from` on. Payloads and results stay on the servers. */
 const eventsFrom = (store: KeyValueClient.Service, keys: QueueKeys, from: number | undefined) =>
   Stream.mapAccum(
-    store.watch({ prefix: keys.root }, {
-      ...WatchStart.from(from, {}),
-      valuesOf: [keys.running, keys.failed, keys.delayed]
-    }),
+    store.watch(
+      { prefix: keys.root },
+      { ...WatchStart.from(from, {}), valuesOf: [keys.running, keys.failed, keys.delayed] }
+    ),
     () => ({ revision: 0, stopped: new Set<string>() }),
     (before, change) => {
       const { revision } = change

@@ -62,13 +62,16 @@ const latestCompleted = Effect.fnUntraced(
     // within `maxRevision`. Failed jobs have keys below `ended` too and are skipped, so the limit
     // grows with the number skipped so far.
     for (let maxRevision = Number(digits ?? 0), id = afterId, skipped = 0; places.length < limit;) {
-      const { items, more, revision: at } = yield* store.range({ prefix: keys.ended }, {
-        ...(id === undefined
-          ? { sortBy: "revision", descending: true }
-          : { minRevision: maxRevision, after: keys.endOf(id) }),
-        maxRevision,
-        limit: limit - places.length + 3 * skipped
-      })
+      const { items, more, revision: at } = yield* store.range(
+        { prefix: keys.ended },
+        {
+          ...(id === undefined
+            ? { sortBy: "revision", descending: true }
+            : { minRevision: maxRevision, after: keys.endOf(id) }),
+          maxRevision,
+          limit: limit - places.length + 3 * skipped
+        }
+      )
       for (const entry of items) {
         if (decodeOutcome(entry.value).type === "failed") skipped++
         else places.push({ at, state: "completed", id: entry.key.slice(keys.ended.length), entry })

@@ -45,8 +45,12 @@ const removeEach = (
   removal: (entry: KeyValueClient.Entry, at: number) => ReadonlyArray<Changing>
 ) =>
   Effect.flatMap(
-    changeEach(store, prefix, pace, (entry, at, begun) =>
-      Effect.succeed(entry.createRevision > begun ? [] : removal(entry, at))),
+    changeEach(
+      store,
+      prefix,
+      pace,
+      (entry, at, begun) => Effect.succeed(entry.createRevision > begun ? [] : removal(entry, at))
+    ),
     total
   )
 

@@ -225,8 +225,13 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
       options,
       ["schema", ...retryNames],
       () =>
-        step(steps(), name, formatIn(options), options, (key) =>
-          Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work))
+        step(
+          steps(),
+          name,
+          formatIn(options),
+          options,
+          (key) => Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work)
+        )
     ) as never,
   transaction: (name, database, body, options: object = {}) =>
     checked(
@@ -234,14 +239,20 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
       options,
       ["schema", ...retryNames],
       () =>
-        transaction(steps(), name, formatIn(options), options, (seal) =>
-          transactionEffect(database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
-            const { condition, operation } = yield* seal(yield* body(tx))
-            yield* tx.require(condition)
-            yield* tx.store(operation)
-            // The cast is safe, because `transaction` keeps the error and requirement types of its
-            // body.
-          }) as never))),
+        transaction(
+          steps(),
+          name,
+          formatIn(options),
+          options,
+          (seal) =>
+            transactionEffect(database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
+              const { condition, operation } = yield* seal(yield* body(tx))
+              yield* tx.require(condition)
+              yield* tx.store(operation)
+              // The cast is safe, because `transaction` keeps the error and requirement types of
+              // its body.
+            }) as never))
+        ),
       isFunction(database?.transaction) && isFunction(body) ? undefined : wrongTransaction
     ) as never,
   sleep: (name, until) => Effect.suspend(() => waiting(steps(), fiber, sleep(steps(), name, until))),

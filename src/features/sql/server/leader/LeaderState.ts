@@ -8,8 +8,8 @@
 import type { Version } from "../../model/Messages.ts"
 import type { Facts, Phase } from "./LeaderPhase.ts"
 import * as WriteLock from "./WriteLock.ts"
-import * as WriteQueue from "./WriteQueue.ts"
 import type { Request } from "./WriteQueue.ts"
+import * as WriteQueue from "./WriteQueue.ts"
 
 /**
  * Work that serves no particular request. `Troubled` follows repeated errors, and tries to transfer

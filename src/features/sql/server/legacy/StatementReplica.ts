@@ -247,9 +247,11 @@ export class StatementReplica implements ReplicaKind {
   readonly open: Effect.Effect<void> = Effect.suspend(() =>
     this.isOpen ?
       Effect.void :
-      this.#replacing.withPermit(Effect.suspend(() =>
-        this.isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
-      ))
+      this.#replacing.withPermit(
+        Effect.suspend(() =>
+          this.isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
+        )
+      )
   )
 
   #alone<E>(replace: Effect.Effect<void, E>): Effect.Effect<void, E> {

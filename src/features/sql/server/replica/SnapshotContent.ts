@@ -52,14 +52,17 @@ const key: Format<bigint> = {
 }
 
 const piece = union({
-  Ledger: struct({
-    version,
-    revision: count,
-    size: count,
-    freePages: count,
-    stamp: struct({ index: count, term: count, sum: count }),
-    isShared: flag
-  }, { staged: struct({ version, index: count }) }),
+  Ledger: struct(
+    {
+      version,
+      revision: count,
+      size: count,
+      freePages: count,
+      stamp: struct({ index: count, term: count, sum: count }),
+      isShared: flag
+    },
+    { staged: struct({ version, index: count }) }
+  ),
   /**
    * A part of one of the ledger's lists of numbers, such as the checksums. `list` is its index in
    * `listsOf`. Each number takes four bytes, in little-endian order.

@@ -67,21 +67,25 @@ interface NumberForm {
 }
 
 /** The ways to write an array of numbers. An array uses the first one that fits all its numbers. */
-const numberForms = new Map<number, NumberForm>([[1, {
-  fits: (value) => Number.isInteger(value) && Math.abs(value) < 2 ** 48,
-  write: (writer, value) => writer.signed(value),
-  read: (reader) => reader.signed()
-}], [2, {
-  fits: (value) => Parts.placesOf(value) !== -1,
-  write: (writer, value) => {
-    const places = Parts.placesOf(value)
-    writer.varint(16 * toSigned(Math.round(value * Parts.powerOfTen(places))) + places)
-  },
-  read: (reader) => {
-    const code = reader.varint()
-    return fromSigned(Math.floor(code / 16)) / Parts.powerOfTen(code & 15)
-  }
-}], [0, { fits: () => true, write: (writer, value) => writer.float(value), read: (reader) => reader.float() }]])
+const numberForms = new Map<number, NumberForm>([
+  [1, {
+    fits: (value) => Number.isInteger(value) && Math.abs(value) < 2 ** 48,
+    write: (writer, value) => writer.signed(value),
+    read: (reader) => reader.signed()
+  }],
+  [2, {
+    fits: (value) => Parts.placesOf(value) !== -1,
+    write: (writer, value) => {
+      const places = Parts.placesOf(value)
+      writer.varint(16 * toSigned(Math.round(value * Parts.powerOfTen(places))) + places)
+    },
+    read: (reader) => {
+      const code = reader.varint()
+      return fromSigned(Math.floor(code / 16)) / Parts.powerOfTen(code & 15)
+    }
+  }],
+  [0, { fits: () => true, write: (writer, value) => writer.float(value), read: (reader) => reader.float() }]
+])
 
 export const numbers = (itemPasses: Check, passes: Check): Part => {
   const isItem: Check = (item) => Number.isFinite(item) && !Object.is(item, -0) && itemPasses(item)

@@ -27,8 +27,11 @@ it.effect.each([1, 2])("jobs in every state run once while the level rises from 
     const client: typeof cluster.client = {
       ...cluster.client,
       propose: (command) =>
-        Effect.tap(cluster.client.propose(command), (reply) =>
-          Effect.succeed(executed += Number(command[0] === extensionKind && !Buffer.from(reply).equals(unreadable))))
+        Effect.tap(
+          cluster.client.propose(command),
+          (reply) =>
+            Effect.succeed(executed += Number(command[0] === extensionKind && !Buffer.from(reply).equals(unreadable)))
+        )
     }
     const link = new Link()
     const queue = yield* queueOver(client, link)
@@ -49,9 +52,14 @@ it.effect.each([1, 2])("jobs in every state run once while the level rises from 
       yield* inBackground(worker.work(work, { concurrency: 3 }))
     }
     const addSome = Effect.gen(function*() {
-      const kinds = [["long", {}], ["delayed", { delay: 3000 }], ["grouped", { group: "g" }], ["grouped", {
-        group: "g"
-      }]] as const
+      const kinds = [
+        ["long", {}],
+        ["delayed", { delay: 3000 }],
+        ["grouped", { group: "g" }],
+        ["grouped", {
+          group: "g"
+        }]
+      ] as const
       for (const [kind, options] of kinds) {
         const id = `${kind} ${added.length}`
         added.push(id)

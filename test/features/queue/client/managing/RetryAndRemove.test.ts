@@ -49,10 +49,10 @@ describe("many failed jobs", () => {
       const done = yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "remove"))
       assert.deepStrictEqual(done, { count: 250, upTo: undefined })
       assert.deepStrictEqual((yield* whileTimePasses(store.range({ prefix: keys.jobs }))).items, [])
-      assert.deepStrictEqual([yield* whileTimePasses(jobs.retryFailed), yield* whileTimePasses(jobs.removeFailed)], [
-        0,
-        0
-      ])
+      assert.deepStrictEqual(
+        [yield* whileTimePasses(jobs.retryFailed), yield* whileTimePasses(jobs.removeFailed)],
+        [0, 0]
+      )
       assert.isTrue((yield* whileTimePasses(jobs.add("again", { id: "1" }))).isNew)
     }))
 

@@ -130,9 +130,11 @@ describe("a step", () => {
     Effect.gen(function*() {
       const { jobs, note, seen, store } = yield* start
       const lose = Effect.uninterruptible(store.deleteRange({ prefix: keysOf("jobs").running }))
-      yield* inBackground(jobs.work((_, job) =>
-        Effect.uninterruptible(Effect.all([lose, note("lost"), job.step("charge", note("charge"))]))
-      ))
+      yield* inBackground(
+        jobs.work((_, job) =>
+          Effect.uninterruptible(Effect.all([lose, note("lost"), job.step("charge", note("charge"))]))
+        )
+      )
       yield* run(jobs.add(""))
       yield* TestClock.adjust("1 second")
       assert.deepStrictEqual(seen, ["lost"])
@@ -219,12 +221,14 @@ describe("a step", () => {
           return lose
         })
       const jobs = yield* queueOver({ ...client, propose })
-      yield* inBackground(jobs.work((_, job) =>
-        Effect.race(job.step("a", Effect.succeed("a")), job.step("b", Effect.delay(Effect.succeed("b"), 2000))).pipe(
-          Effect.flatMap(note),
-          Effect.andThen(job.sleep("settle", "20 seconds"))
+      yield* inBackground(
+        jobs.work((_, job) =>
+          Effect.race(job.step("a", Effect.succeed("a")), job.step("b", Effect.delay(Effect.succeed("b"), 2000))).pipe(
+            Effect.flatMap(note),
+            Effect.andThen(job.sleep("settle", "20 seconds"))
+          )
         )
-      ))
+      )
       yield* Effect.andThen(run(jobs.add("")), TestClock.adjust("40 seconds"))
       assert.deepStrictEqual(seen, ["a", "a"])
     }))
@@ -281,16 +285,19 @@ describe("the transaction of a job", { tags: "slow" }, () => {
   it.effect("lets no further step run once it has found that the job is lost", () =>
     Effect.gen(function*() {
       const { jobs, note, seen, shop, store } = yield* startWith({ databases })
-      yield* inBackground(jobs.work((_, job) =>
-        job.transaction("book", shop, () =>
-          Effect.all([store.deleteRange({ prefix: keysOf("jobs").running }), note("lost")], { discard: true }))
-          .pipe(
-            Effect.catch(() =>
-              job.step("refund", note("refund"))
-            ),
-            Effect.uninterruptible
+      yield* inBackground(
+        jobs.work((_, job) =>
+          job.transaction(
+            "book",
+            shop,
+            () => Effect.all([store.deleteRange({ prefix: keysOf("jobs").running }), note("lost")], { discard: true })
           )
-      ))
+            .pipe(
+              Effect.catch(() => job.step("refund", note("refund"))),
+              Effect.uninterruptible
+            )
+        )
+      )
       yield* run(jobs.add(""))
       yield* TestClock.adjust("3 seconds")
       assert.deepStrictEqual(seen, ["lost"])

@@ -26,9 +26,11 @@ describe("the log of a job", () => {
     Effect.gen(function*() {
       const { queue: open, store } = yield* startQueues
       const queue = yield* open({ backoff: 0 })
-      yield* inBackground(queue.work((_, { attempt, log }) =>
-        Effect.andThen(log(`attempt\n"${attempt}"`), attempt === 1 ? Effect.die("no") : log(""))
-      ))
+      yield* inBackground(
+        queue.work((_, { attempt, log }) =>
+          Effect.andThen(log(`attempt\n"${attempt}"`), attempt === 1 ? Effect.die("no") : log(""))
+        )
+      )
       yield* whileTimePasses(queue.addMany([{ payload: "", id: "a/b", keep: "5 seconds" }, { payload: "" }]))
       yield* TestClock.adjust("2 seconds")
       assert.deepStrictEqual(yield* whileTimePasses(queue.logs("a/b")), ["attempt\n\"1\"", "attempt\n\"2\"", ""])

@@ -38,9 +38,11 @@ const noEffect = (): Effect.Effect<void> => "no effect" as never
 it.effect("only the attempt fails if the work or a step is no effect", () =>
   Effect.gen(function*() {
     const queue = yield* (yield* start).queue({ attempts: 1 })
-    yield* inBackground(queue.work((kind, job) =>
-      kind === "work" ? noEffect() : job.step("a", kind === "step" ? noEffect : Promise.resolve() as never)
-    ))
+    yield* inBackground(
+      queue.work((kind, job) =>
+        kind === "work" ? noEffect() : job.step("a", kind === "step" ? noEffect : Promise.resolve() as never)
+      )
+    )
     for (const kind of ["work", "step", "promise"]) {
       assert.include((yield* Effect.flip(whileTimePasses(queue.run(kind)))).message, "must be an effect; wrap")
     }

@@ -66,11 +66,14 @@ it.effect("the servers refuse parts that make no tree", () =>
           action: { _tag: "Flow", step: { _tag: "Part", id, token: "t", jobs, isLast: false } }
         })
       )
-    const parts = [[], [job("b")], [job("a"), job("b")], [job("a"), job("b", "b")], [job("a"), job("a", "a")], [
-      job("a"),
-      job("b", "a"),
-      job("b", "a", 1)
-    ]]
+    const parts = [
+      [],
+      [job("b")],
+      [job("a"), job("b")],
+      [job("a"), job("b", "b")],
+      [job("a"), job("a", "a")],
+      [job("a"), job("b", "a"), job("b", "a", 1)]
+    ]
     for (const jobs of parts) assert.strictEqual((yield* send("a", ...jobs))._tag, "Invalid")
     assert.deepStrictEqual((yield* whileTimePasses(store.range(""))).items, [])
     for (const id of ["a", "b"]) assert.deepInclude(yield* send(id, job(id)), { flags: [true] })

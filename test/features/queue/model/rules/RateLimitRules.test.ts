@@ -176,9 +176,17 @@ describe("RetryLater", () => {
     }))
 
   it("refuses anything but one delay or one time", () => {
-    const wrong = [undefined, 5, {}, { delay: 1, at: 1 }, { delay: -1 }, { delay: undefined }, { delay: "soon" }, {
-      after: 1
-    }, ...[NaN, 1e16, "2030-01-01", new Date(NaN), null].map((at) => ({ at }))]
+    const wrong = [
+      undefined,
+      5,
+      {},
+      { delay: 1, at: 1 },
+      { delay: -1 },
+      { delay: undefined },
+      { delay: "soon" },
+      { after: 1 },
+      ...[NaN, 1e16, "2030-01-01", new Date(NaN), null].map((at) => ({ at }))
+    ]
     for (const given of wrong) assert.throws(() => new JobQueue.RetryLater(given as never), TypeError, /^RetryLater: /)
   })
 })
@@ -198,10 +206,11 @@ it.effect("a place that totalConcurrency gets back from a silent worker goes to 
     const queue = yield* queueOver(cluster.client)
     const keys = keysOf("jobs")
     const done = new Array<string>()
-    const held = [[keys.worker("silent"), ""], [keys.job("a"), "1"], [
-      keys.runningAt("silent", "a"),
-      "[1,1,1,3]"
-    ]] as const
+    const held = [
+      [keys.worker("silent"), ""],
+      [keys.job("a"), "1"],
+      [keys.runningAt("silent", "a"), "[1,1,1,3]"]
+    ] as const
     for (const [key, value] of held) yield* whileTimePasses(store.put(key, value))
     yield* inBackground(queue.work((text) => Effect.sync(() => void done.push(text)), { totalConcurrency: 1 }))
     yield* Effect.andThen(whileTimePasses(queue.add("next")), TestClock.adjust("1 second"))

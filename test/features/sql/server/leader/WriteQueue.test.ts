@@ -16,9 +16,15 @@ const request = (run: Partial<Run> = { skip }): WriteQueue.Request => ({
 })
 
 it("a batch ends after a request for the lock, and has no long or incomplete one", () => {
-  const runs = [{ skip }, { skip, holdMs: 0 }, { skip, holdMs: 1 }, { skip }, { skip, isLong: true }, { skip }, {
-    turn
-  }]
+  const runs = [
+    { skip },
+    { skip, holdMs: 0 },
+    { skip, holdMs: 1 },
+    { skip },
+    { skip, isLong: true },
+    { skip },
+    { turn }
+  ]
   const all = [...WriteQueue.toArray(runs.map(request).reduce(WriteQueue.add, WriteQueue.empty))]
   const sizes = Array.from({ length: 5 }, () => all.splice(0, WriteQueue.firstBatch(all).length).length)
   assert.deepEqual(sizes, [3, 1, 1, 1, 1])

@@ -119,10 +119,11 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
     () =>
       withServers(1, async ({ start }) => {
         const text = `${first["1-steps.sql"]} -- a comment`
-        const lists = [[first], [{ "1-steps": text }, /was changed/], [
-          { "it's": text },
-          /under the name 1-steps/
-        ]] as const
+        const lists = [
+          [first],
+          [{ "1-steps": text }, /was changed/],
+          [{ "it's": text }, /under the name 1-steps/]
+        ] as const
         for (const [list, problem] of lists) {
           if (problem !== undefined) {
             await using titan = await start("n1", list)

@@ -266,10 +266,13 @@ export class JobSteps implements RunOfScopes {
         this.hasOverlap ||= this.#open.size > 0
         this.#open.set(call, fiber)
         this.isDrained.closeUnsafe()
-        const running = Effect.flatMap(scope.sequencer.begin(call), (turn) =>
-          typeof turn === "object" && turn.failure !== undefined
-            ? scope.failures.replay(turn, turn.failure)
-            : run(scope, call, turn !== "New"))
+        const running = Effect.flatMap(
+          scope.sequencer.begin(call),
+          (turn) =>
+            typeof turn === "object" && turn.failure !== undefined
+              ? scope.failures.replay(turn, turn.failure)
+              : run(scope, call, turn !== "New")
+        )
         const plain = Effect.updateContext(this.#onlyOutcomes(scope, name, running), unwatchedIn<R>)
         return Effect.onExit(scope.sequencer.timers.requests.except(fiber, restore(plain)), (exit) => {
           const isInterrupted = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)

@@ -28,6 +28,8 @@ export const patched = (run: JobSteps, name: string): Effect.Effect<boolean, Ste
       ? "a step or clean-up can't call job.patched; call it before, in the handler"
       : nameProblem("a patch", name)
     if (problem !== undefined) return run.refuse(problem)
-    return Effect.tap(run.root.sequencer.patched(name), (isPatched) =>
-      isPatched ? Effect.void : warnIfInferred(run, name))
+    return Effect.tap(
+      run.root.sequencer.patched(name),
+      (isPatched) => isPatched ? Effect.void : warnIfInferred(run, name)
+    )
   })

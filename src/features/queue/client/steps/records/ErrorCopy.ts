@@ -82,11 +82,13 @@ export class ErrorCopy {
       const set = (given: unknown): void =>
         void Object.defineProperty(target, name, { value: given, enumerable, writable: true, configurable: true })
       if (typeof stored !== "object" || stored?.type !== "gap") set(value)
-      else {Object.defineProperty(target, name, {
+      else {
+        Object.defineProperty(target, name, {
           ...this.#gaps.field(value, path + name, set),
           enumerable: false,
           configurable: true
-        })}
+        })
+      }
     }
     return target
   }

@@ -13,9 +13,11 @@ it.effect("a wait releases the lock around it, and the next run takes it again",
     const jobs = yield* queue()
     const onStore = Effect.provideService(KeyValueClient, store)
     const holders = Effect.map(onStore(Lock.list("account")), ({ holders }) => `${holders.length}`)
-    yield* inBackground(jobs.work((_, job) =>
-      onStore(Lock.withLock("account", () => Effect.andThen(job.sleep("settle", "1 minute"), holders)))
-    ))
+    yield* inBackground(
+      jobs.work((_, job) =>
+        onStore(Lock.withLock("account", () => Effect.andThen(job.sleep("settle", "1 minute"), holders)))
+      )
+    )
     yield* run(jobs.add("", { id: "a" }))
     yield* TestClock.adjust("10 seconds")
     assert.deepStrictEqual([(yield* run(jobs.counts)).delayed, yield* run(holders)], [1, "0"])

@@ -30,10 +30,15 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
   it.effect("postpones new jobs, so that the others finish and no step runs twice", () =>
     Effect.gen(function*() {
       const { counts, fetch, finish, jobs } = yield* start(50)
-      yield* inBackground(jobs.work((_, job) =>
-        Effect.all([job.step("fetch", fetch), job.sleep("nap", "1 minute"), job.step("finish", finish)], {
-          discard: true
-        }), { concurrency: 2 }))
+      yield* inBackground(
+        jobs.work(
+          (_, job) =>
+            Effect.all([job.step("fetch", fetch), job.sleep("nap", "1 minute"), job.step("finish", finish)], {
+              discard: true
+            }),
+          { concurrency: 2 }
+        )
+      )
       yield* TestClock.adjust("10 minutes")
       assert.deepStrictEqual(counts, { fetched: 50, done: 50 })
     }))
@@ -62,10 +67,15 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
     ([, options]) =>
       Effect.gen(function*() {
         const { counts, fetch, finish, jobs } = yield* start(30, options)
-        yield* inBackground(jobs.work((_, job) =>
-          Effect.all([job.sleep("first", 5000), job.step("fetch", fetch), job.sleep("nap", 5000), finish], {
-            discard: true
-          }), { concurrency: 4 }))
+        yield* inBackground(
+          jobs.work(
+            (_, job) =>
+              Effect.all([job.sleep("first", 5000), job.step("fetch", fetch), job.sleep("nap", 5000), finish], {
+                discard: true
+              }),
+            { concurrency: 4 }
+          )
+        )
         yield* TestClock.adjust("10 minutes")
         assert.strictEqual(counts.done, 30)
       })
