@@ -93,5 +93,7 @@ export const openSink = async (path: string, signal: AbortSignal): Promise<Sink>
     return makeSink(socket, () => new Promise((resolve) => void socket.end(resolve)))
   }
   const file = await open(path, "w")
+  // After an abort, nobody gets the sink. Node ends a process that collects an open handle.
+  if (signal.aborted) await file.close()
   return { write: (piece) => file.writeFile(piece), close: () => file.close() }
 }

@@ -103,7 +103,10 @@ describe("a directory of backups", () => {
       const { options } = yield* prepare
       const { lines, logged } = warnings()
       const hangs = yield* Deferred.make<void>()
-      const stuck = Effect.uninterruptible(Effect.andThen(Deferred.succeed(hangs, undefined), Effect.never))
+      const answers = yield* Deferred.make<Uint8Array>()
+      // The abandoned backup must close its file in the end, or Node fails when it collects that.
+      yield* Effect.addFinalizer(() => Deferred.interrupt(answers))
+      const stuck = Effect.uninterruptible(Effect.andThen(Deferred.succeed(hangs, undefined), Deferred.await(answers)))
       const adding = yield* Effect.forkDetach(logged(BackupDirectory.add(options, 1, Stream.fromEffect(stuck))))
       yield* Deferred.await(hangs)
       adding.interruptUnsafe()

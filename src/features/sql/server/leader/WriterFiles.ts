@@ -72,7 +72,9 @@ export class WriterFiles {
         ({ isTimeout }) => Effect.sync(() => this.#openingMs *= isTimeout === true ? 8 : 1)
       )
       if (difference !== undefined) return yield* Effect.as(this.stop, difference)
-      if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
+      // An interruption would lose the handle, and Node ends a process that collects an open one.
+      const opening = Effect.promise(async () => this.#wal = await open(`${path}-wal`, "r+"))
+      if (options.isTimed) yield* Effect.uninterruptible(opening)
       // Remove the writer's file names now that it has opened them. Another program that opened
       // them would copy uncommitted pages into the main file.
       yield* Effect.ignoreCause(files.unlink(path, ends))
