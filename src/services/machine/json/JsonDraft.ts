@@ -149,6 +149,27 @@ export function* checking(value: object, name: string): Generator<void, void> {
 /** If `value` is a finished draft, returns its plain JSON. Returns any other object unchanged. */
 export const settled = (value: object): object => drafts.get(value)?.finished ?? value
 
+/**
+ * `console.log` bypasses a proxy, and would print its target, which may still be empty. So an empty
+ * target has one of these prototypes, which fill it first.
+ */
+const filling = (prototype: object): object =>
+  Object.create(prototype, {
+    [Symbol.for("nodejs.util.inspect.custom")]: data(function(this: object): object {
+      const changes = drafts.get(this)
+      if (changes?.finished === undefined) changes?.copy()
+      return changes?.finished ?? this
+    })
+  })
+const ofEmptyObject = filling(Object.prototype)
+const ofEmptyArray = filling(Array.prototype)
+
+/** Returns the prototype that a handler sees. */
+const prototypeOf = (own: object): object | null => {
+  const prototype: object | null = Object.getPrototypeOf(own)
+  return prototype === ofEmptyObject || prototype === ofEmptyArray ? Object.getPrototypeOf(prototype) : prototype
+}
+
 /** The changes of one object or array. A draft is a proxy that forwards to this class. */
 class Changes {
   /**
@@ -173,7 +194,7 @@ class Changes {
   constructor(base: object, isLegacy: boolean) {
     this.#base = base
     this.#isLegacy = isLegacy
-    this.own = Array.isArray(base) ? [] : {}
+    this.own = Array.isArray(base) ? Object.setPrototypeOf([], ofEmptyArray) : Object.create(ofEmptyObject)
   }
 
   /** The object that holds the current properties: `own` once it is filled, and `#base` before. */
@@ -211,6 +232,7 @@ class Changes {
     if (this.finished !== undefined) throw new TypeError("the state can't change after its command has ended")
     if (this.#isCopied) return own
     this.#isCopied = true
+    Object.setPrototypeOf(own, prototypeOf(own))
     if (!Object.hasOwn(base, "__proto__")) Object.assign(own, base)
     else if (this.#isLegacy) {
       Object.assign(own, base)
@@ -260,8 +282,6 @@ class Changes {
   }
 }
 
-const noTraps: ProxyHandler<object> = {}
-
 /**
  * Returns a draft of `base`, which must be plain JSON as `finish` returns it. The draft is valid
  * until it is finished.
@@ -273,7 +293,7 @@ const noTraps: ProxyHandler<object> = {}
  */
 export const make = (base: object, isLegacy = false): object => {
   const changes = new Changes(base, isLegacy)
-  const proxy = new Proxy(changes.own, {
+  const draft = new Proxy(changes.own, {
     get: (_, key) => changes.read(key),
     has: (_, key) => changes.has(key),
     getOwnPropertyDescriptor: (own, key) => {
@@ -288,13 +308,11 @@ export const make = (base: object, isLegacy = false): object => {
       changes.isLength(key) ? Reflect.set(changes.copy(), key, value) : changes.put(key, data(value)),
     defineProperty: (_, key, descriptor) => changes.define(key, descriptor),
     deleteProperty: (_, key) => Reflect.deleteProperty(changes.copy(), key),
+    getPrototypeOf: prototypeOf,
     // Refuse a new prototype, because a snapshot wouldn't keep it.
     setPrototypeOf: (own, prototype) => isLegacy && Reflect.setPrototypeOf(own, prototype),
     preventExtensions: () => false
   })
-  // Add a second proxy for `console.log`. It bypasses the outermost proxy, and would otherwise
-  // print `own`, which may still be empty.
-  const draft = new Proxy(proxy, noTraps)
   drafts.set(draft, changes)
   return draft
 }
