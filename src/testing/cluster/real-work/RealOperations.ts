@@ -64,7 +64,7 @@ interface Caller {
 
 const isStreamFrame = (frame: NodeJS.CallSite): boolean =>
   /^node:internal\/streams\/(?:from|writable)$/.test(frame.getFileName() ?? "")
-  || frame.getFunctionName() === "Readable.read"
+  || (frame.getFileName() === "node:internal/streams/readable" && frame.getMethodName() === "read")
 
 /** Returns the place in the program that made the Node call which triggered `hook`. */
 export const callerOf = (hook: (...given: Array<never>) => void): Caller => {
