@@ -21,7 +21,7 @@ import { read, readDockerfile } from "./Recipes.ts"
 const root = resolve(import.meta.dirname, "../..")
 const manifest: {
   readonly bin: { readonly titan: string }
-  readonly devDependencies: { readonly node: string }
+  readonly engines: { readonly node: string }
   readonly files: ReadonlyArray<string>
 } = JSON.parse(read("package.json"))
 
@@ -74,9 +74,9 @@ describe("Dockerfile", () => {
     assert.deepStrictEqual(sent.filter((path) => globSync(path, { cwd: root }).length === 0), [])
   })
 
-  it("uses the Node version of the tests, and exposes one port", () => {
+  it("uses the Node that Titan requires, and exposes one port", () => {
     const [base, ...stages] = instructions("FROM")
-    assert.strictEqual(base, `node:${manifest.devDependencies.node}-slim AS base`)
+    assert.strictEqual(base?.match(/^node:(\d+)\.\d+\.\d+-slim AS base$/)?.[1], manifest.engines.node.match(/\d+/)?.[0])
     assert.isTrue(stages.every((stage) => stage.startsWith("base")))
     assert.deepStrictEqual(instructions("EXPOSE"), ["7100"])
     assert.include(dockerfile, `ln -s /titan/${manifest.bin.titan.replace("./", "")} `)
