@@ -34,7 +34,7 @@ import { heaviestFirst, Shares, type Team } from "../teams/Teams.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 import { requestPath } from "./RequestUrl.ts"
 import * as RpcPaths from "./RpcPaths.ts"
-import { completedBytes } from "./WebSocketRoute.ts"
+import { completedBytes, mayUpgrade } from "./WebSocketRoute.ts"
 
 export interface Limits {
   /** The most connections of clients. */
@@ -73,7 +73,7 @@ export const defaults: Limits = {
  * request as an ordinary request.
  */
 const shouldUpgradeCallback = (request: IncomingMessage): boolean =>
-  request.method === "GET" && RpcPaths.all.has(requestPath(request))
+  mayUpgrade(request) && RpcPaths.all.has(requestPath(request))
 
 /**
  * Options for `createServer`. They prevent clients from holding a connection by sending slowly, or
@@ -159,15 +159,17 @@ const upgradeMs = serverOptions.requestTimeout
 
 export type Refusal = "TooManyConnections" | "Overloaded"
 
-const notReady =
+/** The answer to a request for an upgrade while there are no routes. */
+export const notReady =
   "HTTP/1.1 503 Service Unavailable\r\ncache-control: no-store\r\nretry-after: 1\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
 /**
  * Refuses a request for an upgrade: writes `answer` and closes the connection. It adds a listener
- * for errors, because Node has removed its own, and an unhandled error would end the process.
+ * for errors, because Node has removed its own, and an unhandled error would end the process. It
+ * doesn't wait for the client to close its side, because no time limit applies any more.
  */
 export const refuseUpgrade = (stream: Duplex, answer: string): void => {
-  stream.on("error", () => {}).end(answer)
+  stream.on("error", () => {}).end(answer, () => stream.destroy())
 }
 
 const socketName = ({ localAddress, localPort, remoteAddress, remotePort }: Socket): string =>
@@ -214,9 +216,7 @@ export class Connections {
     server.on("upgrade", (request: IncomingMessage, stream: Duplex) => {
       this.#upgraded(request)
       // Refuse the upgrade if this is the only listener, which means that there are no routes yet.
-      if (server.listenerCount("upgrade") > 1) return
-      refuseUpgrade(stream, notReady)
-      this.left(request.socket)
+      if (server.listenerCount("upgrade") === 1) refuseUpgrade(stream, notReady)
     })
     return server
   }

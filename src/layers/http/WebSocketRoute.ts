@@ -25,6 +25,7 @@ import { RequestId } from "effect/rpc/RpcMessage"
 import type * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as RpcServer from "effect/rpc/RpcServer"
 import * as Socket from "effect/socket/Socket"
+import type { IncomingMessage } from "node:http"
 import type { Socket as Stream } from "node:net"
 import type { Duplex } from "node:stream"
 import * as NodeWS from "ws"
@@ -39,6 +40,14 @@ const unreadBytesMax = 1 << 20
  * Any later bytes belong to an incomplete message, and wait in memory (`ConnectionLimits.ts`).
  */
 export const completedBytes = new WeakMap<Stream, number>()
+
+/**
+ * Returns true for a `GET` request without a body. No other request may upgrade its connection.
+ * While a body is still arriving, Node hands over a wrapper instead of the socket. Unread answers
+ * would pile up in that wrapper, where neither `isFull` nor `ConnectionLimits.ts` counts them.
+ */
+export const mayUpgrade = ({ headers, method }: Pick<IncomingMessage, "headers" | "method">): boolean =>
+  method === "GET" && headers["transfer-encoding"] === undefined && Number(headers["content-length"] ?? 0) === 0
 
 /** Returns true if a client does not read its answers, so that it must not ask for more. */
 export const isFull = (stream: Duplex): boolean => !stream.destroyed && stream.writableLength > unreadBytesMax
@@ -289,7 +298,7 @@ const routed = <C, E, R>(
   })
   return Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
     const { headers } = request
-    const asked = headers["upgrade"]?.toLowerCase()
+    const asked = mayUpgrade(request) ? headers["upgrade"]?.toLowerCase() : undefined
     const isBare = asked !== undefined && asked === bare?.protocol
     const carried = asked !== undefined && asked === carrier?.protocol ? carrier : undefined
     if (asked !== "websocket" && !isBare && carried === undefined) return Effect.succeed(upgradeRequired)

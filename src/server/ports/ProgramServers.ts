@@ -9,13 +9,14 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Buffer } from "node:buffer"
-import { type IncomingMessage, type Server, ServerResponse } from "node:http"
+import type { Buffer } from "node:buffer"
+import { type IncomingMessage, Server, ServerResponse } from "node:http"
 import { Server as NetServer, type Socket } from "node:net"
+import type { Duplex } from "node:stream"
 import { TLSSocket } from "node:tls"
 import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
-import { answerEarly } from "./Listener.ts"
+import { answerEarly, type Upgrades } from "./Listener.ts"
 import { isOwnPath } from "./UserRoutes.ts"
 
 /**
@@ -44,22 +45,6 @@ type Request = readonly [IncomingMessage, ServerResponse | Socket, rest?: Buffer
 /** Returns true for an upgrade request that opens a connection from another server or a client. */
 const opensConnection = (request: IncomingMessage): boolean =>
   request.headers.upgrade !== undefined && ConnectionLimits.serverOptions.shouldUpgradeCallback(request)
-
-/**
- * Serves an upgrade request as an ordinary request, as Node does if nobody listens for upgrades.
- * Node has already consumed the request's head. So this writes the head back into the socket,
- * without its `Upgrade` header, and lets the server parse it again.
- */
-const ignoreUpgrade = (server: Server, request: IncomingMessage, stream: Socket, rest: Buffer): void => {
-  const { httpVersion, method, rawHeaders, url } = request
-  const lines = [`${method} ${url} HTTP/${httpVersion}`]
-  for (let i = 0; i < rawHeaders.length; i += 2) {
-    if (!/^upgrade$/i.test(rawHeaders[i] ?? "")) lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
-  }
-  // Node reads headers as Latin-1.
-  stream.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), rest]))
-  server.emit(stream instanceof TLSSocket ? "secureConnection" : "connection", stream)
-}
 
 interface Titan {
   readonly server: Server
@@ -98,7 +83,8 @@ export class ProgramServers {
 
   /** Intercepts all requests for Titan's paths on one of the program's HTTP servers. */
   readonly attach = (server: Server): void => {
-    if (!(server instanceof NetServer)) {
+    // On Bun, an HTTP server is not a `NetServer`.
+    if (![Server, NetServer].some((kind) => server instanceof kind)) {
       throw new TypeError("attach needs an HTTP server, such as the result of app.listen() or createServer()")
     }
     this.#take(server, ["request", "checkContinue", "upgrade"])
@@ -121,15 +107,25 @@ export class ProgramServers {
       this.#answer(name, request)
       return true
     }
-    const onUpgrade = (request: IncomingMessage, stream: Socket, rest: Buffer): void => {
-      if (server.listenerCount("upgrade") === 1) ignoreUpgrade(server, request, stream, rest)
+    // Node documents this property, but its types lack it.
+    const { shouldUpgradeCallback } = server as Server & { readonly shouldUpgradeCallback: Upgrades }
+    // By default, Node upgrades every request that offers it once the server has a listener. So
+    // don't count Titan's listener: an offer such as curl's `h2c` must stay an ordinary request.
+    const upgrades: Upgrades = (request) => {
+      if (!events.has("upgrade")) return shouldUpgradeCallback.call(server, request)
+      if (isOwnPath(request.url ?? "")) return opensConnection(request)
+      return server.listenerCount("upgrade") > 1 && shouldUpgradeCallback.call(server, request)
     }
-    server.emit = take as Server["emit"]
-    server.on("upgrade", onUpgrade)
+    // Node emits `upgrade` only if there is a listener, and closes the connection otherwise.
+    const onUpgrade = (_: IncomingMessage, stream: Duplex): void => {
+      if (server.listenerCount("upgrade") === 1) stream.destroy()
+    }
+    Object.assign(server, { emit: take, shouldUpgradeCallback: upgrades }).on("upgrade", onUpgrade)
     const release = (): void => {
       events.clear()
       server.off("upgrade", onUpgrade)
       if (server.emit === take) server.emit = emit
+      if (Reflect.get(server, "shouldUpgradeCallback") === upgrades) Object.assign(server, { shouldUpgradeCallback })
     }
     this.#taken.set(server, { events, release })
   }
@@ -142,8 +138,9 @@ export class ProgramServers {
       return
     }
     this.#titan?.connections.adopt(message.socket)
-    const isAnswered = this.#titan?.server.emit(name, ...request) === true
-    if (!isAnswered && to instanceof ServerResponse) answerEarly(message, to)
+    if (this.#titan?.server.emit(name, ...request) === true) return
+    if (to instanceof ServerResponse) answerEarly(message, to)
+    else ConnectionLimits.refuseUpgrade(to, ConnectionLimits.notReady)
   }
 
   /**

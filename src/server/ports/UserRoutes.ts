@@ -17,6 +17,7 @@ import type * as Types from "effect/Types"
 import type { IncomingMessage } from "node:http"
 import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import { requestPath } from "../../layers/http/RequestUrl.ts"
+import { mayUpgrade } from "../../layers/http/WebSocketRoute.ts"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import type { RaftNode } from "../../services/RaftNode.ts"
@@ -41,7 +42,7 @@ export const isDashboardPath = (url: string): boolean => dashboardPath.test(url)
  */
 export const upgrades = (request: IncomingMessage): boolean =>
   ConnectionLimits.serverOptions.shouldUpgradeCallback(request) ||
-  (request.method === "GET" && !isOwnPath(request.url ?? "") &&
+  (mayUpgrade(request) && !isOwnPath(request.url ?? "") &&
     request.headers.upgrade?.toLowerCase() === "websocket")
 
 /**

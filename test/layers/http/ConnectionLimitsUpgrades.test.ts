@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { createServer, type Server } from "node:http"
+import { Buffer } from "node:buffer"
+import { createServer, type IncomingMessage, type Server } from "node:http"
 import * as Net from "node:net"
 import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
 import { connect, endOf, until, upgrade } from "../connectionEnds.ts"
@@ -29,20 +30,45 @@ describe("a connection with a request for another protocol", () => {
       assert.match(yield* end.closed, /strangers$/)
     }))
 
+  it.live("is an ordinary one if it has a body", () =>
+    Effect.gen(function*() {
+      const { connections, url } = yield* serving({}, () => createServer({ ...ConnectionLimits.serverOptions }))
+      const bodies = { "content-length: 2": "hi", "transfer-encoding: chunked": "2\r\nhi\r\n0\r\n\r\n" }
+      for (const [header, body] of Object.entries(bodies)) {
+        const end = yield* connect(url)
+        end.say(upgrade("/raft", "foo").replace("host: x", `host: x\r\n${header}`))
+        yield* until("it is answered", () => end.heard().endsWith("strangers"))
+        assert.include(end.heard(), "Keep-Alive: timeout=60")
+        assert.deepInclude(connections.counts, { surplus: 0 })
+        end.say(body)
+      }
+    }))
+
+  /** Lets only the guard see an upgrade to `early`, and answers it in place of the routes. */
+  const answeringEarly = (): Server => {
+    const server = createServer()
+    const emit = server.emit.bind(server)
+    server.emit = (event: string, ...args: ReadonlyArray<unknown>): boolean => {
+      const [request, stream] = args as readonly [IncomingMessage, Net.Socket]
+      if (event !== "upgrade" || request.headers.upgrade !== "early") return emit(event, ...args)
+      server.listeners("upgrade")[0]?.(request, stream, Buffer.alloc(0))
+      stream.end("HTTP/1.1 411 Length Required\r\n\r\n")
+      return true
+    }
+    return server
+  }
+
   const answered = {
     "by a route": [upgrade("/quick", "foo"), /quick$/],
     "at /raft": [upgrade("/raft", "foo"), /strangers$/],
     "at /raft, though its caller is known": [upgrade("/raft", "titan-raft"), /for servers$/],
     "at /rpc": [upgrade("/rpc", "foo"), /for clients$/],
-    "before any route is asked": [
-      upgrade("/raft", "foo").replace("host: x", "host: x\r\ntransfer-encoding: chunked"),
-      /^HTTP\/1.1 411 /
-    ]
+    "before any route is asked": [upgrade("/raft", "early"), /^HTTP\/1.1 411 /]
   } as const
   for (const [where, [request, answer]] of Object.entries(answered)) {
     it.live(`gives its place back when it is answered ${where}, whatever its client does then`, () =>
       Effect.gen(function*() {
-        const { connections, time, url } = yield* serving()
+        const { connections, time, url } = yield* serving({}, answeringEarly)
         const leaving = yield* connect(url)
         const staying = yield* connectForGood(url)
         for (const end of [leaving, staying]) {
@@ -117,7 +143,7 @@ describe("a caller at /raft", () => {
 })
 
 describe("a server before its routes exist", () => {
-  it.live("answers a request for another protocol", () =>
+  it.live("answers a request for another protocol, and closes its connection", () =>
     Effect.gen(function*() {
       const connections = new ConnectionLimits.Connections(ConnectionLimits.defaults, () => 0)
       const server = yield* Effect.acquireRelease(
@@ -128,8 +154,11 @@ describe("a server before its routes exist", () => {
         (made) => Effect.sync(() => void made.close())
       )
       const address = server.address()
-      const end = yield* connect(`http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`)
+      const end = yield* connectForGood(`http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`)
       end.say(upgrade("/raft", "titan-raft"))
+      yield* until("it is answered", () => end.heard().startsWith("HTTP/1.1 503 "))
+      yield* until("its place is free", () => total(connections) === 0)
+      end.stream.end()
       assert.match(yield* end.closed, /^HTTP\/1.1 503 /)
     }))
 

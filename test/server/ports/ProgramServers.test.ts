@@ -81,6 +81,51 @@ describe("a server without a port of its own", () => {
       assert.strictEqual(program.server.listenerCount("upgrade"), 0)
     }))
 
+  for (const way of ["handler", "attach"]) {
+    it.live(`treats an offer to upgrade as an ordinary request if its body arrives later: ${way}`, () =>
+      withOptions({}, async (options) => {
+        assert(options !== undefined)
+        await using program = await start(options, withHandler)
+        if (way === "attach") program.titan.attach(program.server)
+        await readsAndWrites(options.port)
+        const offer = async (line: string, protocol = "h2c"): Promise<string> => {
+          const socket = connectSocket(options.port, "127.0.0.1")
+          socket.write(
+            `${line} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade, close\r\nUpgrade: ${protocol}\r\n` +
+              "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n"
+          )
+          await once(socket, "readable")
+          socket.write("hi")
+          return text(socket)
+        }
+        assert.match(await offer("POST /orders"), /POST hi$/)
+        assert.match(await offer("PUT /v1/kv/a"), /^HTTP\/1\.1 200 /m)
+        assert.strictEqual(await (await fetch(`http://127.0.0.1:${options.port}/v1/kv/a`)).text(), "hi")
+        assert.match(await offer("GET /rpc", "websocket"), /^HTTP\/1\.1 426 /m)
+      }))
+  }
+
+  it.live("leaves the program's own upgrades to its shouldUpgradeCallback, and restores that", () =>
+    withOptions({}, async (options) => {
+      assert(options !== undefined)
+      const shouldUpgradeCallback = ({ url }: IncomingMessage): boolean => url === "/chat"
+      await using program = await start(options, (titan) => {
+        const server = createServer({ shouldUpgradeCallback }, (request, response) => void echo(request, response))
+        titan.attach(server.on("upgrade", (_, stream) => stream.end("chat")))
+        return server
+      })
+      const ask = (path: string) =>
+        sendText(options.port, `GET ${path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
+      assert.strictEqual(await ask("/chat"), "chat")
+      assert.match(await ask("/orders"), /GET $/)
+      await readsAndWrites(options.port)
+
+      await program.titan.close()
+      assert.propertyVal(program.server, "shouldUpgradeCallback", shouldUpgradeCallback)
+      program.titan.attach(program.server)
+      assert.match(await ask("/rpc"), /^HTTP\/1\.1 503 /)
+    }))
+
   it.live("serves the dashboard only if the program passes on its requests", () =>
     withOptions({}, async (options) => {
       assert(options !== undefined)

@@ -10,7 +10,7 @@ import { Buffer } from "node:buffer"
 import type { IncomingMessage, Server } from "node:http"
 import * as NodeWS from "ws"
 import { requestPath } from "../../../layers/http/RequestUrl.ts"
-import { isFull } from "../../../layers/http/WebSocketRoute.ts"
+import { isFull, mayUpgrade } from "../../../layers/http/WebSocketRoute.ts"
 import { type Exchange, headerIn, type Serve } from "./GatewayExchange.ts"
 import * as JsonRequests from "./JsonRequests.ts"
 
@@ -75,7 +75,7 @@ export const accept = (server: Server, serve: Serve, isCall: (head: ReturnType<t
     maxPayload: JsonRequests.requestBytesMax
   })
   const isTaken = (request: IncomingMessage): boolean =>
-    request.method === "GET" && request.headers.upgrade?.toLowerCase() === "websocket" && isCall(headOf(request))
+    mayUpgrade(request) && request.headers.upgrade?.toLowerCase() === "websocket" && isCall(headOf(request))
   Object.assign(server, { shouldUpgradeCallback: isTaken })
   server.on("upgrade", (request, stream, rest) => {
     sockets.handleUpgrade(request, stream, rest, (socket) => serveSocket(socket, request, serve))

@@ -147,8 +147,9 @@ describe("JSON over a WebSocket", () => {
         send(`${url}/v3/watch`, "GET", undefined, { ...upgrade, origin: "http://page.example" }),
         send(`${url}/v3/watch`, "GET", undefined, { ...upgrade, host: "page.example" }),
         send(`${url}/v3/wach`, "GET", undefined, upgrade),
-        send(`${url}/v3/kv/put`, "POST", bytes(JSON.stringify({ key })), { connection: "Upgrade", upgrade: "h2c" })
+        send(`${url}/v3/kv/put`, "POST", bytes(JSON.stringify({ key })), { connection: "Upgrade", upgrade: "h2c" }),
+        send(`${url}/v3/watch`, "GET", bytes("{}"), { ...upgrade, "content-length": "2" })
       ])
-      assert.deepStrictEqual(replies.map(({ status }) => status), [403, 421, 404, 200])
+      assert.deepStrictEqual(replies.map(({ status }) => status), [403, 421, 404, 200, 405])
     }))
 })
