@@ -4,6 +4,7 @@
  */
 import { phrases } from "../model/ReleasedTexts.ts"
 import { constants } from "../model/Sqlite.ts"
+import { DefaultCalls } from "./DefaultCalls.ts"
 
 /** The names of Titan's own temporary tables and functions begin with this. */
 export const ownPrefix = "_titan"
@@ -95,8 +96,13 @@ const reading: ReadonlySet<number> = new Set([
 export class Sightings {
   /** The tables that the statement inserts into or updates, also by triggers. */
   readonly written = new Set<string>()
-  /** The statement, or one of its views or triggers, calls one of `counters`. */
+  /**
+   * The statement, or one of its views or triggers, may call one of `counters`. SQLite also reports
+   * the default of a column that is only read, so only the bytecode tells for sure.
+   */
   readsCounter = false
+  /** The default of a column calls a refused function. See `DefaultCalls.ts`. */
+  hasRefusedDefault = false
   /** The statement calls `optimize()` of FTS3 or FTS4, which writes even in a `select`. */
   callsOptimize = false
   mayWrite = false
@@ -135,6 +141,9 @@ export class Authorizer {
   /** The reason of the latest refusal. */
   refusal: string | undefined
   seen = new Sightings()
+  readonly defaultCalls = new DefaultCalls()
+  /** True while the replay of an old log runs a statement that has `hasRefusedDefault`. */
+  allowsCalls = false
   /**
    * If set, it is called for each action that SQLite compiles for one of Titan's own statements.
    * `context` names the trigger or view that contains the action.
@@ -167,10 +176,18 @@ export class Authorizer {
     if (name === "fts3_tokenizer" || name === "load_extension") {
       return `${name}() reaches into a server, so programs can't use it`
     }
-    if (name === "total_changes") return totalChanges
-    this.seen.readsCounter ||= counters.has(name)
+    this.seen.readsCounter ||= counters.has(name) && !this.isPragma
     this.seen.callsOptimize ||= name === "optimize"
-    return undefined
+    return name === "total_changes" ? totalChanges : undefined
+  }
+
+  /** Returns the answer to a call of a refused function, which may be in a column's default. */
+  protected answerCall(name: string): number {
+    // The other refused functions reach into a server, so they get no exception.
+    if (name !== "total_changes") return constants.SQLITE_DENY
+    // Outside of `compile`, the statement has passed already. SQLite is compiling it again, or a
+    // virtual table is reading its content.
+    return this.defaultCalls.answer() ?? constants.SQLITE_OK
   }
 
   /** Returns true for the parts of a statement that SQLite should leave out. */
@@ -231,8 +248,10 @@ export class Authorizer {
     const { seen } = this
     const problem = this.problem(action, first, second, database)
     if (problem !== undefined) {
-      this.refusal = problem
-      return constants.SQLITE_DENY
+      const isCall = action === constants.SQLITE_FUNCTION
+      const answer = isCall ? this.answerCall(second?.toLowerCase() ?? "") : constants.SQLITE_DENY
+      if (answer === constants.SQLITE_DENY) this.refusal = problem
+      return answer
     }
     if (action === constants.SQLITE_SAVEPOINT) {
       seen.savepoint = [first ?? "", (second ?? "").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())]

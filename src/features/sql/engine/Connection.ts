@@ -29,6 +29,8 @@ export interface Prepared extends Readonly<Sightings> {
   readonly columns: ReadonlyArray<string>
   readonly mentionsOwn: boolean
   cost?: Cost
+  /** True if the bytecode confirms `readsCounter`. `Reader` fills it in. */
+  callsCounter?: boolean
   /**
    * The time functions that this statement may call for an index or a generated column, where they
    * must not read the clock. `checkClock` in `SeededFunctions.ts` fills it in.
@@ -246,11 +248,14 @@ export class Connection {
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
     this.authorizer.seen = new Sightings()
-    const original = this.authorized(() => this.database.prepare(first), keyword === "pragma")
+    const [original, hasRefusedDefault] = this.authorizer.defaultCalls.compile(() =>
+      this.authorized(() => this.database.prepare(first), keyword === "pragma")
+    )
     // Take what the authorizer has seen, and give it a new record. SQLite may compile more while
     // the statement runs, and that must not change this statement's facts.
     const { seen } = this.authorizer
     this.authorizer.seen = new Sightings()
+    seen.hasRefusedDefault = hasRefusedDefault
     const source = original.sourceSQL
     if (reserved.test(source)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     if (this.#rowBytesMax > answerBytesMax) checkDefinition(keyword, source)

@@ -3,12 +3,12 @@ import { type Outcome, replies, type Statement, type Work } from "../model/Messa
 import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
-import { Authorizer, onlyInTransaction } from "./Authorizer.ts"
+import { Authorizer, counters, onlyInTransaction } from "./Authorizer.ts"
 import { Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { Refusal, toFailure } from "./Failures.ts"
 import { loadSchema } from "./MissingFunctions.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
-import { scannedBy } from "./StatementCost.ts"
+import { calledBy, scannedBy } from "./StatementCost.ts"
 import { type Additions, toBound } from "./UserFunctions.ts"
 
 /** The state of a server's file. */
@@ -90,6 +90,13 @@ export class Reader {
     return this.#connection.prepare(sql)
   }
 
+  #callsCounter(prepared: Prepared): boolean {
+    if (!prepared.readsCounter) return false
+    return prepared.callsCounter ??= this.#connection.programOf(prepared).some((one) =>
+      counters.has(calledBy(one) ?? "")
+    )
+  }
+
   #count(root: number): number {
     const connection = this.#connection
     const table = connection.own("select tbl_name as name from sqlite_schema where rootpage = ?").get(root)
@@ -130,7 +137,7 @@ export class Reader {
       // nothing to drop now, but could find something when the writer replays the transaction.
       const mayWriteLater = connection.authorizer.isInTransaction && readsFile && prepared.columns.length === 0
       if (isWrite || mayWriteLater) return [{ _tag: "IsWrite" }, false]
-      if (prepared.readsCounter && prepared.keyword !== "explain" && this.#counters === undefined) {
+      if (prepared.keyword !== "explain" && this.#counters === undefined && this.#callsCounter(prepared)) {
         throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
       }
       this.hasReadFile ||= readsFile

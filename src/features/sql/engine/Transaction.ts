@@ -75,7 +75,7 @@ const endsRowImport = (statements: Work["statements"]): boolean => {
 
 /**
  * Returns true if the default of a column may call `changes()` or `last_insert_rowid()`. It
- * searches the schema's text, because the authorizer doesn't see the functions in a default.
+ * searches the schema's text, because SQLite before 3.54 hides a default from the authorizer.
  */
 const mayCountInDefault = (connection: Connection): boolean =>
   connection.perSchema("counters in defaults", () => {

@@ -71,6 +71,13 @@ export class StatementAuthorizer extends Authorizer {
     return `the module ${name} can differ between servers; use one of ${[...sharedModules].join(", ")}`
   }
 
+  protected override answerCall(name: string): number {
+    // This connection has no `regexp()`, so SQLite reports it only for a default. Stored defaults
+    // can have that operator, because `checkDefaults` looks only at calls with parentheses.
+    if (name === "regexp") return constants.SQLITE_OK
+    return this.defaultCalls.answer() ?? (this.allowsCalls ? constants.SQLITE_OK : constants.SQLITE_DENY)
+  }
+
   /** Returns true for the parts of a statement that SQLite should leave out. */
   protected override isSkipped(action: number, first: string | null, second: string | null): boolean {
     switch (action) {

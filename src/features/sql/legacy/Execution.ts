@@ -68,12 +68,16 @@ export class CommandExecution extends Execution {
     this.mayChangeSchema ||= isDefinition || prepared.changesStatistics || configuresIndex(connection, prepared)
     if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
     let result: StatementResult
+    // SQLite may compile the definition again while it runs. `checkSchema` refuses its defaults.
+    connection.authorizer.allowsCalls = isDefinition && prepared.hasRefusedDefault
     try {
       result = perform()
     } catch (error) {
       // Check the rows of a failed statement too, because `or fail` keeps those before the error.
       if (this.failure(error, 0).reason === "Constraint" && connection.database.isTransaction) this.#checkRows(prepared)
       throw error
+    } finally {
+      connection.authorizer.allowsCalls = false
     }
     if (isDefinition) checkSchema(connection, prepared)
     this.#checkRows(prepared)

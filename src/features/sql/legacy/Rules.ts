@@ -87,7 +87,7 @@ export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
 
 /**
  * Refuses column defaults that call forbidden functions, by compiling each under the authorizer.
- * SQLite itself asks the authorizer about these functions only from version 3.54.
+ * The definition itself compiles with any default, on every version of SQLite (`DefaultCalls.ts`).
  */
 const checkDefaults = (connection: Connection, { compiled }: Prepared): void => {
   const sql = compiled.sourceSQL

@@ -182,6 +182,15 @@ describe("an import", () => {
   }
 
   shopTest(
+    "takes a table whose default calls total_changes()",
+    Effect.fnUntraced(function*(given) {
+      yield* load(given, "create table a (v default (total_changes())); insert into a values (7)")
+      assert.deepEqual(yield* given.shop.all("select v from a"), [{ v: 7 }])
+    }),
+    single
+  )
+
+  shopTest(
     "names what would not work, and changes nothing",
     Effect.fnUntraced(function*(given) {
       const trigger = (event: string, value: string): string =>
@@ -210,7 +219,10 @@ describe("an import", () => {
         [
           `create virtual table b using fts5 (v); pragma writable_schema = on;
         update sqlite_schema set sql = sql || '; drop table a' where name = 'b'`,
-          "table b: its definition has several statements"
+          // From version 3.54, SQLite refuses such a file before Titan can look at it.
+          process.versions["sqlite"]?.startsWith("3.53.")
+            ? "table b: its definition has several statements"
+            : "SQLite finds a fault in it (malformed database schema (b))"
         ],
         ["create table orders (other)", "view items: no such column"]
       ]

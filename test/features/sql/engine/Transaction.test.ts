@@ -183,7 +183,25 @@ describe("last_insert_rowid() and changes()", () => {
     expect(opened(schema).write("insert into by_rowid values (1, 2) returning a")).toEqual([[1]])
   })
 
-  it.each(["select total_changes()", "insert into by_total default values"])("have no total in %s", (sql) => {
+  it.each(["changes", "last_insert_rowid", "total_changes"])("leave a column with the default %s() usable", (name) => {
+    const copy = opened(`create table u (a default (${name}()), b);
+      create table checked (a check (changes() >= 0));
+      create virtual table words using fts5 (a, content = u)`)
+    for (const sql of ["insert into u values (1, 2)", "update u set b = a", "create index i on u (a)"]) {
+      expect(copy.write(sql)).toEqual([])
+    }
+    copy.restart()
+    for (const sql of ["select a from u", "select a from words"]) expect(copy.read(sql)).toEqual([[1]])
+    expect([copy.read("pragma quick_check"), copy.write("pragma quick_check")]).toEqual([[["ok"]], [["ok"]]])
+    expect(copy.read(`select a, ${name}() from u`)).toMatch(/^Refused/)
+  })
+
+  it.each([
+    "select total_changes()",
+    "insert into by_total default values",
+    "select a, total_changes() from by_total",
+    "create table u (a default (total_changes()) check (total_changes()))"
+  ])("have no total in %s", (sql) => {
     expect(opened(schema).write(insert, sql)).toEqual(refused("all programs"))
   })
 })

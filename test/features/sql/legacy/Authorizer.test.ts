@@ -53,6 +53,20 @@ describe("the authorizer", () => {
     }
   })
 
+  // Released versions have these results on SQLite 3.53, which hides defaults from the authorizer.
+  it.each([
+    ["create table u (a default (uuid()))", "Refused: no such function: uuid"],
+    ["create table u (a default (uuid()), a)", "Statement: duplicate column name: a"],
+    ["alter table t add b default (sqlite_version())", "Statement: Cannot add a column with non-constant default"],
+    [
+      "create table u (a default (uuid() + uuid()), b default (uuid()) check (sqlite_version()))",
+      "Refused: sqlite_version() is unknown or can differ between servers, so only a read outside of a transaction may use it"
+    ],
+    ["create table u (a default (1 regexp 2)); insert into u values (1); select a from u", []]
+  ])("replays %s as released versions do", (sql, result) => {
+    expect(opened("create table t (a); insert into t values (1)").migrate(sql)).toEqual(result)
+  })
+
   it("hides the layout of the file and the journal from writes", () => {
     const copy = opened("create table t (a); insert into t values (1)")
     expect(copy.write("select rootpage from sqlite_schema where name = 't'")).toEqual([[null]])

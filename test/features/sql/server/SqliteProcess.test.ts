@@ -1,7 +1,7 @@
 /** Runs SQLite in real processes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { statSync, utimesSync } from "node:fs"
+import { watch } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
 import { vi } from "vitest"
@@ -43,11 +43,18 @@ describe("a process", () => {
         () => Effect.sync(() => vi.unstubAllEnvs())
       )
       const { folder: own, read } = yield* start
-      // SQLite deletes such a file at once, which leaves only a new time on its folder.
-      for (const folder of [own, other]) utimesSync(folder, 0, 0)
+      // Watch for writes, because such a file leaves no trace. On Linux, SQLite opens it with
+      // `O_TMPFILE`, which doesn't even change the time of its folder.
+      const used = new Set<string>()
+      for (const folder of [own, other]) {
+        const watcher = watch(folder, (_, name) => name?.startsWith("shop.db") || used.add(folder))
+        yield* Effect.addFinalizer(() => Effect.sync(() => watcher.close()))
+      }
+      yield* read("select 1")
+      assert.deepEqual([...used], [])
       const rows = "with recursive c(x) as (select 1 union all select x + 1 from c where x < 50)"
       yield* read(`${rows} select count(distinct x || zeroblob(100000)) from c`)
-      assert.deepEqual([own, other].map((folder) => statSync(folder).mtimeMs > 0), [true, false])
+      yield* Effect.promise(() => vi.waitFor(() => assert.deepEqual([...used], [own]), 10_000))
     }))
 
   it.live("fails its calls if it can't be started", () =>

@@ -198,8 +198,8 @@ class Importer {
    * tables, so this works for every module, and for an index without content.
    */
   #addVirtual(tables: ReadonlyArray<Definition>): void {
-    // Refuse a definition with a second statement. SQLite would ignore it here, but a later dump
-    // would include it, and loading that dump would run it.
+    // Refuse a definition with a second statement. SQLite before 3.54 ignores it, but loading a
+    // later dump would run it, and newer versions would refuse the whole database.
     const forged = tables.find(({ sql }) => /;\s*\S/.test(withoutTexts(sql)))
     if (forged !== undefined) throw unusable(`table ${forged.name}: its definition has several statements`)
     // Create a view in place of each table, so that SQLite checks the name and increments the
