@@ -99,6 +99,15 @@ const tooOld = (index: number, message: string): Fatal =>
     }, which says: ${message}. Start this server with the newest version of Node that the cluster has`
   )
 
+/** SQLite 3.54 gives these errors for statements that earlier versions have run. */
+const newErrors = /^cannot \w+(?: \w+)? rowid alias|^unsafe use of sqlite_log/
+
+const tooNew = (index: number, message: string): Fatal =>
+  new Fatal(
+    `the statement of entry ${index} was accepted by an older version of SQLite, but this server's says: ${message}. `
+      + "Start this server with its previous Titan and Node, and take a snapshot before you upgrade"
+  )
+
 export class Writer {
   readonly #path: string
   readonly #connection: Connection
@@ -297,6 +306,10 @@ export class Writer {
     // that run used a newer SQLite, and a statement doesn't compile here, this server's SQLite is
     // too old.
     if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
+    // Other servers have applied such a statement, so failing it here would change the data.
+    if (this.#uncompiled !== undefined && proof.sqlite < 3_054_000 && newErrors.test(this.#uncompiled)) {
+      throw tooNew(index, this.#uncompiled)
+    }
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
       ? executed
