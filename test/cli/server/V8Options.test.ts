@@ -5,7 +5,7 @@ import { isCi } from "../../tools/Tools.ts"
 
 const source = join(import.meta.dirname, "../../../src/cli/server/V8Options.ts")
 
-/** Returns how often a process that receives 3,000 MiB looks through its whole heap. */
+/** Counts the full collections of a process that receives 3,000 MiB, and keeps the last 600. */
 const countCollections = (before: string): number => {
   const program = `
     import { constants, PerformanceObserver } from "node:perf_hooks"
@@ -14,13 +14,16 @@ const countCollections = (before: string): number => {
     let count = 0
     const isMajor = ({ detail: { kind } }) => kind === constants.NODE_PERFORMANCE_GC_MAJOR
     new PerformanceObserver((list) => count += list.getEntries().filter(isMajor).length).observe({ entryTypes: ["gc"] })
+    const kept = []
     for (let i = 0; i < 3000; i++) {
-      Buffer.allocUnsafeSlow(1 << 20)
+      kept[i % 600] = Buffer.allocUnsafeSlow(1 << 20)
       await new Promise((resolve) => setImmediate(resolve))
     }
     await new Promise((resolve) => setTimeout(resolve, 10))
     console.log(count)`
-  const { stderr, stdout } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" })
+  // With further threads, the count would depend on the load of the machine.
+  const flags = ["--single-threaded-gc", "--input-type=module", "-e", program]
+  const { stderr, stdout } = spawnSync(process.execPath, flags, { encoding: "utf8" })
   assert.strictEqual(stderr, "")
   return Number(stdout)
 }
