@@ -13,7 +13,6 @@ import * as LocalCluster from "../processes/LocalCluster.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
 import { Tickets } from "./keys.ts"
 
-const nodeOptions = ["--max-old-space-size=96", "--max-semi-space-size=4"]
 const program = join(import.meta.dirname, "keysServer.ts")
 const patiently = { schedule: Schedule.spaced(100), times: 300 }
 
@@ -21,14 +20,15 @@ interface Load {
   /** The length of each reply. */
   readonly digits: number
   readonly batch: number
+  readonly heapMiB: number
   /** This many keys exceed the heap. */
   readonly keysMax: number
 }
 
 /** With short replies, the index outside of the heap has its largest share of the memory. */
 const loads: ReadonlyArray<Load> = [
-  { digits: 2000, batch: 200, keysMax: 100_000 },
-  { digits: 1, batch: 1000, keysMax: 3_000_000 }
+  { digits: 2000, batch: 200, heapMiB: 96, keysMax: 100_000 },
+  { digits: 1, batch: 1000, heapMiB: 64, keysMax: 3_000_000 }
 ]
 
 let names = 0
@@ -91,6 +91,7 @@ it.live.each(loads)(
   "a server with a heap full of keys answers known ones, restarts, and becomes free when they expire ($digits digits)",
   (load) =>
     Effect.gen(function*() {
+      const nodeOptions = [`--max-old-space-size=${load.heapMiB}`, "--max-semi-space-size=4"]
       const cluster = yield* LocalCluster.make({ size: 1, root: yield* temporaryDirectory, nodeOptions, program })
       const node = cluster.nodes[0] ?? assert.fail("no node")
       // A nearly full server takes a batch in small steps. If an attempt timed out meanwhile, the
