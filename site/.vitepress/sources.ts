@@ -15,11 +15,13 @@ export const linkSources = (root: string, pages: string): void => {
     const text = readFileSync(join(pages, page), "utf8").replaceAll(/\]\(([\w./-]+)\)/g, (link, href: string) => {
       const file = join(dirname(page), href)
       const isFile = statSync(join(root, file), { throwIfNoEntry: false })?.isFile() === true
-      if (!isFile || /\.(?:md|png|svg|html)$/.test(file)) return link
-      const target = join(pages, "source", `${file}.md`)
+      // The site has no pages for the READMEs of examples, so it shows them as source files.
+      if (!isFile || (/\.(?:md|png|svg|html)$/.test(file) && !file.startsWith("examples/"))) return link
+      const name = file.replace("README.md", "readme")
+      const target = join(pages, "source", `${name}.md`)
       mkdirSync(dirname(target), { recursive: true })
       writeFileSync(target, pageOf(file, readFileSync(join(root, file), "utf8")))
-      return `](/source/${file}.md)`
+      return `](/source/${name}.md)`
     })
     writeFileSync(join(pages, page), text)
   }
