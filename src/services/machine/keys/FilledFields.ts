@@ -35,14 +35,11 @@ const partOf = (value: unknown, name: PropertyKey): unknown =>
 const contradicts = ({ name, type }: SchemaAST.PropertySignature, made: object): boolean =>
   type._tag === "Literal" && (partOf(made, name) ?? type.literal) !== type.literal
 
-/** True if `ast` is a member of a union to which the value doesn't belong. */
-export const excludes = (ast: SchemaAST.AST, made: object): boolean =>
-  ast._tag === "Objects" && ast.propertySignatures.some((field) => contradicts(field, made))
-
 const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [PropertyKey, SchemaAST.AST]> => {
   if (ast._tag === "Objects") {
-    // Another member of a union may have another default for a field of the same name.
-    if (excludes(ast, made)) return []
+    // Skip a member of a union that the value doesn't belong to. It may have another default for a
+    // field of the same name.
+    if (ast.propertySignatures.some((field) => contradicts(field, made))) return []
     return [
       ...ast.propertySignatures.map(({ name, type }) => [name, type] as const),
       ...ast.indexSignatures.flatMap(({ type }) => Object.keys(made).map((name) => [name, type] as const))

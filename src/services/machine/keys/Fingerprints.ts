@@ -21,7 +21,7 @@ import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { partsOf } from "../encoding/Nesting.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
-import { defaultOf, excludes, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
+import { defaultOf, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
 
@@ -50,7 +50,7 @@ const isPlain = (value: unknown): value is Fields =>
 const isScalar = (value: unknown): boolean => value !== undefined && typeof value !== "object"
 
 /** True if a command may have a default to leave out, or a `Map` or `Set` to sort. */
-export const canReduce = ({ ast }: Pick<Schema.Top, "ast">): boolean =>
+export const canReduce = ({ ast }: Schema.Top): boolean =>
   allParts(ast).some((part) => part._tag === "Declaration" || defaultOf(part) !== undefined)
 
 /**
@@ -204,16 +204,6 @@ export class Fingerprints<C> {
     } catch {
       return this.whole(command, bytes)
     }
-  }
-
-  /**
-   * True if all clients compute the same fingerprint for a call of this command's procedure.
-   * Otherwise `candidates` may miss the one that an earlier call has stored.
-   */
-  isExact(command: C): boolean {
-    const { ast: all } = this.#schema
-    const procedures = all._tag === "Union" ? all.types : [all]
-    return procedures.every((ast) => excludes(ast, command as object) || !canReduce({ ast }))
   }
 
   /** Returns the hash of the fields that the caller has supplied. */

@@ -28,11 +28,6 @@ interface Form {
   readonly bytes: Uint8Array
 }
 
-interface Compared extends Matched {
-  /** True if the comparison has proven that the first call had another payload. */
-  readonly isOther?: boolean
-}
-
 /**
  * Removes the prefix that marks a reply as the stored reply of an earlier call. It is used if the
  * client has sent no idempotency key, because such a client may run Titan 0.5.0, which can't read
@@ -140,11 +135,13 @@ export class KeyMatching {
    * releases and versions could have computed. If one matches the stored fingerprint, the payload
    * is the same, and the returned command carries that fingerprint.
    */
-  #compared(command: Uint8Array, kept: Kept, running: Form): Compared {
-    const refused = (forms: ReadonlyArray<Form>, isOther: boolean): Compared =>
-      this.#isComparable(kept, forms, running) ? { command, isOther } : { command, finish: incomparable }
+  #compared(command: Uint8Array, kept: Kept, running: Form): Matched {
+    const refused = (forms: ReadonlyArray<Form>): Matched => ({
+      command,
+      finish: this.#isComparable(kept, forms, running) ? undefined : incomparable
+    })
     const countMax = countOmissions(running.value, running.bytes)
-    if (countMax === 0) return refused([running], false)
+    if (countMax === 0) return refused([running])
     // Suppose that this command sets a field to a value other than its default, and that an earlier
     // version lacks the field. A first call from a client of that version got the default, and so
     // had another payload. So don't try this command's form in that version, which would match it.
@@ -160,10 +157,10 @@ export class KeyMatching {
     for (const hash of possible(all, filledBy(command, own))) {
       if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
     }
-    return refused(forms, forms.every(({ contract, value }) => this.#fingerprintsOf(contract).isExact(value)))
+    return refused(forms)
   }
 
-  #withFingerprint(command: Uint8Array, running: Form): Compared {
+  #withFingerprint(command: Uint8Array, running: Form): Matched {
     const kept = this.#keys.isReused(command) ? this.#keys.kept(command) : undefined
     return kept === undefined ? { command } : this.#compared(command, kept, running)
   }
@@ -180,14 +177,12 @@ export class KeyMatching {
 
   /**
    * Handles a client whose `primaryKey` function differs from the leader's. `command` already has
-   * the key that the leader has computed. Returns the command only if that key is stored, and isn't
-   * known to belong to another payload. Otherwise returns `undefined`, so that the client's own key
-   * stays: it may correctly distinguish calls to which the leader's function gives the same key.
+   * the key that the leader has computed. Returns `undefined` unless that key is stored, so that the
+   * client's own key stays. A stored key wins even if the fingerprints differ, because that doesn't
+   * prove another payload. The call is then refused instead of running twice.
    */
   #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
-    if (!this.#keys.has(command) || !this.#isAgreed(running)) return undefined
-    const matched = this.#withFingerprint(command, running)
-    return matched.isOther === true ? undefined : matched
+    return this.#keys.has(command) && this.#isAgreed(running) ? this.#withFingerprint(command, running) : undefined
   }
 
   /**

@@ -54,11 +54,11 @@ describe("the leader", () => {
     }).pipe(running(daily, 1))
   })
 
-  it.effect("leaves a client its key if that tells another payload from the stored one", () =>
+  it.effect("refuses a client with a finer key another payload under the stored one", () =>
     Effect.gen(function*() {
       const edited = release({ commands: [keyed("Pay", {}, finerKey)] })
       yield* call(first, "Pay", a)
-      for (let i = 0; i < 2; i++) assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
+      assert.strictEqual(yield* reasonOf(edited, "Pay", { ...a, cents: 1 }), "KeyReused")
     }).pipe(running(first, 1)))
 
   it.effect.each([
@@ -89,15 +89,6 @@ describe("the leader", () => {
     return Effect.gen(function*() {
       yield* call(till, "Pay", { ...a, from: {}, to: { country: "DE" } })
       assert.strictEqual(yield* reasonOf(edited, "Pay", { ...a, from: { country: "DE" }, to: {} }), "KeyReused")
-    }).pipe(running(till, 1))
-  })
-
-  it.effect("leaves a client its key if only another procedure has a default", () => {
-    const till = release({ commands: [keyed("Pay"), keyed("Tip", { country })] })
-    const edited = release({ commands: [keyed("Pay", {}, finerKey), keyed("Tip", { country })] })
-    return Effect.gen(function*() {
-      yield* call(till, "Pay", a)
-      assert.strictEqual(yield* call(edited, "Pay", { ...a, cents: 1 }), 101)
     }).pipe(running(till, 1))
   })
 
