@@ -1,6 +1,7 @@
 /** The memory of this process, and all default limits that follow from it. */
 
-const youngBytesMax = 192 << 20
+/** The most that V8 takes by default for new objects, on Node 26. */
+const youngBytesMax = 96 << 20
 
 /**
  * Returns the limit of V8's old generation. V8 reports only `limitBytes`, which also includes three
