@@ -25,6 +25,7 @@ const readersOfOthers = [
   "layers/peer/ContactStatus.ts",
   "features/sql/client/DatabaseError.ts",
   "features/sql/drivers/SqlErrors.ts",
+  "features/sql/engine/DefaultCalls.ts",
   "features/sql/engine/Failures.ts",
   "features/sql/engine/ForeignKeys.ts",
   "features/sql/engine/imports/Importer.ts",
