@@ -50,7 +50,8 @@ const bundle = Effect.gen(function*() {
   yield* Effect.promise(async () => {
     const input = { ...modules, program: join(import.meta.dirname, "fixtures/bundled.ts") }
     const onLog = (_: unknown, { message }: { readonly message: string }) => warnings.push(message)
-    const built = await rolldown({ input, cwd: root, platform: "node", onLog })
+    // With `tsconfig.json`, the bundler would take the sources instead of the build.
+    const built = await rolldown({ input, cwd: root, tsconfig: false, platform: "node", onLog })
     await built.write({ dir: folder, format: "esm" })
     await built.close()
   })

@@ -6,6 +6,7 @@ import { type OutputChunk, rolldown } from "rolldown"
 const bundled = async (program: string): Promise<OutputChunk> => {
   const input = join(import.meta.dirname, "page.js")
   const build = await rolldown({
+    tsconfig: false,
     input,
     platform: "browser",
     resolve: { conditionNames: ["titan-source", "browser", "import"] },

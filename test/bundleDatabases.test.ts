@@ -77,7 +77,8 @@ const check = Effect.fnUntraced(function*({ start }: Project, program: string) {
 const bundled = (input: string, file: string, format: "esm" | "cjs") =>
   Effect.promise(async () => {
     const output = { file, format, codeSplitting: false, minify: format === "cjs" }
-    await build({ input, cwd: root, platform: "node", logLevel: "silent", output })
+    // With `tsconfig.json`, the bundler would take the sources instead of the build.
+    await build({ input, cwd: root, tsconfig: false, platform: "node", logLevel: "silent", output })
     return file
   })
 

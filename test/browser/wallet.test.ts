@@ -31,6 +31,7 @@ const html = `<!doctype html>
 
 const script = Effect.promise(async () => {
   const build = await rolldown({
+    tsconfig: false,
     input: join(import.meta.dirname, "walletPage.ts"),
     platform: "browser",
     resolve: { conditionNames: ["titan-source", "browser", "import"] }

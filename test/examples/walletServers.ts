@@ -38,7 +38,13 @@ export const projectWith = Effect.fnUntraced(function*(titan: string) {
 export const bundle = (input: string) =>
   Effect.flatMap(temporaryDirectory, (dir) =>
     Effect.promise(async () => {
-      const build = await rolldown({ input, cwd: root, platform: "node", checks: { ineffectiveDynamicImport: false } })
+      const build = await rolldown({
+        input,
+        cwd: root,
+        tsconfig: false,
+        platform: "node",
+        checks: { ineffectiveDynamicImport: false }
+      })
       await build.write({ dir, format: "esm", entryFileNames: "main.mjs" }).finally(() => build.close())
       return join(dir, "main.mjs")
     }))
