@@ -84,7 +84,9 @@ const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode, 
   assert.strictEqual(yield* Effect.repeat(Effect.andThen(age, keys), { ...patiently, until: (left) => left === 0 }), 0)
   const added = yield* Effect.repeat(grow(load), { ...patiently, until: (count) => count > 0 })
   assert.isAbove(added, 0, "new keys are still refused after all have expired")
-  assert.strictEqual(yield* first, refilled + added + 1)
+  // The server may count as full once more, until a collection has freed all expired keys.
+  const again = Effect.retry(first, { ...patiently, while: ({ reason }) => reason === "DiskFull" })
+  assert.strictEqual(yield* again, refilled + added + 1)
 })
 
 it.live.each(loads)(
