@@ -177,9 +177,9 @@ export class KeyMatching {
 
   /**
    * Handles a client whose `primaryKey` function differs from the leader's. `command` already has
-   * the key that the leader has computed. Returns `undefined` unless that key is stored, so that the
-   * client's own key stays. A stored key wins even if the fingerprints differ, because that doesn't
-   * prove another payload. The call is then refused instead of running twice.
+   * the key that the leader has computed. Returns `undefined` unless that key is stored, so that
+   * the client's own key stays. A stored key wins even if the fingerprints differ, because that
+   * doesn't prove another payload. The call is then refused instead of running twice.
    */
   #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
     return this.#keys.has(command) && this.#isAgreed(running) ? this.#withFingerprint(command, running) : undefined
