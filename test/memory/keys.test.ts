@@ -28,7 +28,7 @@ interface Load {
 /** With short replies, the index outside of the heap has its largest share of the memory. */
 const loads: ReadonlyArray<Load> = [
   { digits: 2000, batch: 200, heapMiB: 96, keysMax: 100_000 },
-  { digits: 1, batch: 1000, heapMiB: 64, keysMax: 3_000_000 }
+  { digits: 1, batch: 1000, heapMiB: 80, keysMax: 3_000_000 }
 ]
 
 let names = 0
@@ -84,9 +84,7 @@ const fillAndExpire = Effect.fnUntraced(function*(node: LocalCluster.LocalNode, 
   assert.strictEqual(yield* Effect.repeat(Effect.andThen(age, keys), { ...patiently, until: (left) => left === 0 }), 0)
   const added = yield* Effect.repeat(grow(load), { ...patiently, until: (count) => count > 0 })
   assert.isAbove(added, 0, "new keys are still refused after all have expired")
-  // The server may count as full once more, until a collection has freed all expired keys.
-  const again = Effect.retry(first, { ...patiently, while: ({ reason }) => reason === "DiskFull" })
-  assert.strictEqual(yield* again, refilled + added + 1)
+  assert.strictEqual(yield* first, refilled + added + 1)
 })
 
 it.live.each(loads)(
