@@ -23,7 +23,7 @@ const blocks = (language: string): ReadonlyArray<string> =>
 
 const blockWith = (words: string): string => blocks("sh").find((block) => block.includes(words)) ?? assert.fail(words)
 
-/** The path of a reader's terminal. npm adds the clone's programs to that of the tests. */
+/** `PATH` as a reader of the README has it, without the folders that `npm run` adds. */
 const machinePath = (process.env["PATH"] ?? "").split(delimiter).filter((one) => !one.includes("node_modules"))
   .join(delimiter)
 

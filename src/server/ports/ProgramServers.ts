@@ -109,8 +109,8 @@ export class ProgramServers {
     }
     // Node documents this property, but its types lack it.
     const { shouldUpgradeCallback } = server as Server & { readonly shouldUpgradeCallback: Upgrades }
-    // By default, Node upgrades every request that offers it once the server has a listener. So
-    // don't count Titan's listener: an offer such as curl's `h2c` must stay an ordinary request.
+    // If a server has an `upgrade` listener, Node treats each request with an `Upgrade` header as
+    // an upgrade. Ignore Titan's own listener, so that `curl --http2` still gets a normal answer.
     const upgrades: Upgrades = (request) => {
       if (!events.has("upgrade")) return shouldUpgradeCallback.call(server, request)
       if (isOwnPath(request.url ?? "")) return opensConnection(request)
