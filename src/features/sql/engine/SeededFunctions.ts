@@ -29,6 +29,9 @@ const wordOf = (value: SQLOutputValue | undefined): string =>
     ? (typeof value === "string" ? value : Buffer.from(value).toString("latin1")).split("\0", 1)[0]?.toLowerCase() ?? ""
     : ""
 
+/** Gets a modifier of a date in lower case, and may return another one to use in its place. */
+type Replace = (modifier: string) => string | undefined
+
 export class SeededFunctions {
   /**
    * A connection that still has SQLite's own time functions. The replacements call those, with the
@@ -38,6 +41,7 @@ export class SeededFunctions {
   readonly #calls = new Map<string, StatementSync>()
   #work: Pick<Work, "timeMs" | "seed"> = { timeMs: 0, seed: new Uint8Array() }
   #draws = 0
+  #replace: Replace | undefined
   /** The names of the functions that have read the clock or the time zone, for `checkClock`. */
   readonly clockReaders = new Set<string>()
 
@@ -63,8 +67,9 @@ export class SeededFunctions {
   }
 
   /** Gives the following statements the time and the seed of their command. */
-  begin(work: Pick<Work, "timeMs" | "seed">): void {
+  begin(work: Pick<Work, "timeMs" | "seed">, replace?: Replace): void {
     this.#work = work
+    this.#replace = replace
     this.#draws = 0
   }
 
@@ -91,7 +96,8 @@ export class SeededFunctions {
     return this.#now()
   }
 
-  #time(name: string, at: number, given: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
+  #time(name: string, at: number, values: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
+    const given = values.map((value, i) => (i > at ? this.#replace?.(wordOf(value)) : undefined) ?? value)
     const word = given.length === at ? "now" : wordOf(given[at])
     const isNow = clockArguments.has(word)
     for (const modifier of given.slice(at + 1).map(wordOf)) {

@@ -7,6 +7,7 @@ import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failu
 import { checkClock, type SeededFunctions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
+import { asModifier, findDifference, isNewError } from "./OlderSqlite.ts"
 import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"
 
 export class CommandExecution extends Execution {
@@ -18,12 +19,15 @@ export class CommandExecution extends Execution {
    */
   readonly #isInMemory: boolean
   #hasVirtualWrites = false
+  #isFromOlderSqlite = false
   /**
    * SQLite's error message for a statement that doesn't compile here, although it didn't fail when
    * the client ran it before sending the command. This server's SQLite may then be too old for the
    * command.
    */
   uncompiled: string | undefined
+  /** Says how this server's SQLite has treated a statement differently than an older one. */
+  difference: string | undefined
 
   constructor(connection: Connection, functions: SeededFunctions, recorder: ChangeRecorder, isInMemory: boolean) {
     super(connection, recorder)
@@ -45,7 +49,9 @@ export class CommandExecution extends Execution {
     try {
       return prepare()
     } catch (error) {
-      if (codeOf(error) === 1 && seen?.code === undefined) this.uncompiled = (error as Error).message
+      if (codeOf(error) !== 1 || seen?.code !== undefined) throw error
+      this.uncompiled = (error as Error).message
+      if (this.#isFromOlderSqlite && isNewError(this.uncompiled)) this.difference ??= `says: ${this.uncompiled}`
       throw error
     }
   }
@@ -66,6 +72,7 @@ export class CommandExecution extends Execution {
     if (isDefinition) checkDefinition(prepared)
     else if (prepared.mentionsOwn) checkReads(connection, prepared)
     this.mayChangeSchema ||= isDefinition || prepared.changesStatistics || configuresIndex(connection, prepared)
+    if (this.#isFromOlderSqlite) this.difference ??= findDifference(connection, prepared)
     if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
     let result: StatementResult
     // SQLite may compile the definition again while it runs. `checkSchema` refuses its defaults.
@@ -85,9 +92,12 @@ export class CommandExecution extends Execution {
   }
 
   /** Runs a command's statements. After a failure or a conflict, the caller must roll them back. */
-  runCommand({ isMigration = false, isUnchecked = false, statements }: Work): Executed {
+  runCommand(work: Work, isFromOlderSqlite: boolean): Executed {
     const { connection } = this
+    const { isMigration = false, isUnchecked = false, statements } = work
     const [first] = statements
+    this.#isFromOlderSqlite = isFromOlderSqlite
+    this.#functions.begin(work, isFromOlderSqlite ? asModifier : undefined)
     this.#recorder.begin(statements.length > 1 || first?.isScript === true || first?.seen !== undefined)
     connection.authorizer.isMigration = isMigration
     try {

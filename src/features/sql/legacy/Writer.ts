@@ -29,6 +29,7 @@ import { StatementAuthorizer } from "./Authorizer.ts"
 import { CommandExecution } from "./Execution.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
+import { isOlder } from "./OlderSqlite.ts"
 import { checkLoss } from "./Rules.ts"
 import { listCountersLast, setInMemory } from "./Settings.ts"
 
@@ -99,12 +100,9 @@ const tooOld = (index: number, message: string): Fatal =>
     }, which says: ${message}. Start this server with the newest version of Node that the cluster has`
   )
 
-/** SQLite 3.54 gives these errors for statements that earlier versions have run. */
-const newErrors = /^cannot \w+(?: \w+)? rowid alias|^unsafe use of sqlite_log/
-
-const tooNew = (index: number, message: string): Fatal =>
+const tooNew = (index: number, difference: string): Fatal =>
   new Fatal(
-    `the statement of entry ${index} was accepted by an older version of SQLite, but this server's says: ${message}. `
+    `the statement of entry ${index} was accepted by an older version of SQLite, but this server's ${difference}. `
       + "Start this server with its previous Titan and Node, and take a snapshot before you upgrade"
   )
 
@@ -123,8 +121,6 @@ export class Writer {
   #size: { readonly head: Head; readonly bytes: number } | undefined
   /** True if the open transaction has run a statement that may change the schema. */
   #mayChangeSchema = false
-  /** The `CommandExecution.uncompiled` of the latest command: SQLite's compile error, if any. */
-  #uncompiled: string | undefined
   #isFrozen: boolean
   #isInMemory = false
   #hasFailedSync = false
@@ -268,14 +264,11 @@ export class Writer {
     this.#mayChangeSchema = false
   }
 
-  #execute(work: Work): Executed {
-    const execution = new CommandExecution(this.#connection, this.#functions, this.#recorder, this.#isInMemory)
-    this.#functions.begin(work)
+  #execute(execution: CommandExecution, work: Work, version: number): Executed {
     try {
-      return execution.runCommand(work)
+      return execution.runCommand(work, isOlder(version) && !isOlder(sqlite))
     } finally {
       this.#mayChangeSchema ||= execution.mayChangeSchema
-      this.#uncompiled = execution.uncompiled
     }
   }
 
@@ -300,16 +293,14 @@ export class Writer {
       return [{ index, term, reply: conflict, usedStore: false }, false]
     }
     this.#run(`savepoint ${savepoint}`)
-    const ran = this.#execute(work)
+    const execution = new CommandExecution(this.#connection, this.#functions, this.#recorder, this.#isInMemory)
+    const ran = this.#execute(execution, work, proof.sqlite)
     const executed = ran._tag === "Ran" && ran.failure !== undefined ? { _tag: "Failed" as const, ...ran.failure } : ran
     // The client's dry run of this command compiled the same statements with the same schema. If
     // that run used a newer SQLite, and a statement doesn't compile here, this server's SQLite is
     // too old.
-    if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
-    // Other servers have applied such a statement, so failing it here would change the data.
-    if (this.#uncompiled !== undefined && proof.sqlite < 3_054_000 && newErrors.test(this.#uncompiled)) {
-      throw tooNew(index, this.#uncompiled)
-    }
+    if (execution.uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, execution.uncompiled)
+    if (execution.difference !== undefined) throw tooNew(index, execution.difference)
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
       ? executed

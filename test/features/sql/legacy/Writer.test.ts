@@ -65,6 +65,44 @@ describe("the writer", () => {
     expect(apply("upsert t", 3_053_004)).toMatch(/syntax error/)
   })
 
+  describe("with a newer SQLite than the leader", () => {
+    const apply = (sql: string, sqlite = 3_053_004): unknown => {
+      const copy = opened(`${schema}; insert into t values (null)`)
+      const proof = { schema: copy.writer.state().schema, sqlite }
+      return copy.apply([committedOf(2, workOf([sql]), proof)]).map(brief)[0]
+    }
+
+    it.each([
+      ["end of month", null, "2024-02-29"],
+      ["END OF year", null, "2024-12-31"],
+      ["weekday -1", null, "2024-02-05"],
+      ["weekday -0", "2024-02-11", "2024-02-04"],
+      ["weekday 1", "2024-02-12", "2024-02-12"]
+    ])("computes the leader's date for the modifier %s", (modifier, older, newer) => {
+      const sql = `insert into t values (date('2024-02-07', '${modifier}')) returning a`
+      expect([apply(sql), apply(sql, 3_054_000)]).toEqual([[[older]], [[newer]]])
+    })
+
+    it.each([
+      "insert into t values (format('%j', 'a'))",
+      "insert into t values (PRINTF ( 'it''s %lld, 5%% and %-5J', 1, 'a'))",
+      "alter table t add check (a > 0)",
+      "alter table main.\"t\" add constraint positive check(a > 0);"
+    ])("stops before it stores another result for %s", (sql) => {
+      expect(() => apply(sql)).toThrow("older version of SQLite")
+      expect(apply(sql, 3_054_000)).toEqual([])
+    })
+
+    it.each([
+      "insert into t values (format('100%%j %03d', strftime('%j', '2024-02-07')))",
+      "insert into t values ('end of month')",
+      "alter table t add check (a is null or a > 0)",
+      "alter table t add column b check (a > 0)"
+    ])("applies %s", (sql) => {
+      expect(apply(sql)).toEqual([])
+    })
+  })
+
   describe("with an older SQLite than the leader", () => {
     const apply = (statement: Statement): unknown =>
       opened("create virtual table f using fts5 (a)")
