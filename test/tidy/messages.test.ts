@@ -30,6 +30,7 @@ const readersOfOthers = [
   "features/sql/engine/ForeignKeys.ts",
   "features/sql/engine/imports/Importer.ts",
   "features/sql/engine/MissingFunctions.ts",
+  "features/sql/legacy/OlderSqlite.ts",
   "features/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
   "services/errors/Obstacle.ts",
