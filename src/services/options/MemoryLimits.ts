@@ -8,13 +8,16 @@ const youngBytesMax = 96 << 20
  * semi-spaces for new objects.
  */
 export const oldBytesMax = (limitBytes: number, flags: string): number => {
+  const given = flags.replaceAll("_", "-").replaceAll("\"", "")
   const sizeOf = (space: string): number => {
     const pattern = new RegExp(`max-${space}-space-size=(\\d+)`, "g")
-    return Number([...flags.replaceAll("_", "-").matchAll(pattern)].at(-1)?.[1] ?? 0) * 2 ** 20
+    return Number([...given.matchAll(pattern)].at(-1)?.[1] ?? 0) * 2 ** 20
   }
-  const old = sizeOf("old")
+  // Node ignores the size if it is also given a percentage.
+  const old = given.includes("max-old-space-size-percentage") ? 0 : sizeOf("old")
   if (old > 0 && old <= limitBytes) return old
-  const young = 3 * sizeOf("semi")
+  // V8 rounds a semi-space up to a power of two.
+  const young = 3 * 2 ** Math.ceil(Math.log2(sizeOf("semi")))
   return limitBytes - (young > 0 && young < limitBytes ? young : Math.min(youngBytesMax, limitBytes / 4))
 }
 

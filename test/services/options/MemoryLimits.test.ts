@@ -6,6 +6,9 @@ it.for(
     [272, "--max-old-space-size=80", 80],
     [272, "--max-old-space-size=40 --max_old_space_size=80", 80],
     [2096, "--max-semi-space-size=16", 2048],
+    [512, "--max-heap-size=512 --max-semi-space-size=80", 128],
+    [1120, "--max-old-space-size-percentage=4 --max-old-space-size=1100", 1024],
+    [296, "--max-old-space-size=\"200\"", 200],
     [4192, "", 4096]
   ] as const
 )("a limit of %i MiB with flags '%s' leaves %i MiB for lasting objects", ([limit, flags, old]) => {
