@@ -117,6 +117,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   unapplied: withLeader({ commitIndex: 10_101 }),
   stateUnfit: withLeader({ unfitStates: [{ machine: "fees", problem: "Expected an integer", isStorable: true }] }),
   switchWaits: withLeader({ machineVersions: [{ running: 1, oldest: 1, newest: 2, needed: 1, waitsFor: ["n2"] }] }),
+  beginningWaits: withLeader({ machineVersions: [{ running: 1, oldest: 2, newest: 2, needed: 1, waitsFor: ["n2"] }] }),
   versionUnnumbered: withLeader({
     machineVersions: [{ running: 2, oldest: 1, newest: 2, unnumbered: 2, needed: 2, waitsFor: [] }]
   }),

@@ -16,10 +16,11 @@ export const pendingSwitches = (statuses: ReadonlyArray<ServerStatus>, leaderId?
     .flatMap(({ machineVersions = [] }) => machineVersions.filter(({ newest, running }) => running < newest))
   const byMachine = new Map(pending.map((one) => [one.machine ?? "the state machine", one]))
   const findings: Array<Finding> = []
-  for (const [machine, { failure, running, waitsFor }] of byMachine) {
+  for (const [machine, { failure, oldest, running, waitsFor }] of byMachine) {
     const value = running + 1
     if (failure !== undefined) findings.push(finding("switchFailed", [], { machine, value, detail: ` (${failure})` }))
-    if (waitsFor.length > 0) findings.push(finding("switchWaits", waitsFor, { machine, value }))
+    if (waitsFor.length === 0) continue
+    findings.push(finding(running < oldest ? "beginningWaits" : "switchWaits", waitsFor, { machine, value }))
   }
   return findings
 }

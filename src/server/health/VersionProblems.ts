@@ -15,6 +15,14 @@ export const problems = {
     text: "the switch of {machine} to version {value} waits for {servers}",
     advice: "the old version runs meanwhile: start {servers} with the new program, or roll the others back"
   },
+  beginningWaits: {
+    severity: "warn",
+    check: "versions",
+    topic: "versions",
+    text: "{machine} cannot begin at version {value}, which is missing on {servers}",
+    advice: "the other servers lack the old version, so they can't run its commands: start {servers} with a program "
+      + "that has both versions, joined by upgrade"
+  },
   versionUnnumbered: {
     severity: "warn",
     check: "versions",
