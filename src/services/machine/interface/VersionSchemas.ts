@@ -41,14 +41,15 @@ export interface VersionSchemas {
 export interface Matched {
   readonly command: Uint8Array
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
+  /** The reply to a command that must not be applied. */
+  readonly refusal?: Uint8Array
 }
 
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
   /**
-   * Rewrites a repeated command so that its hashes of the idempotency key and of the payload match
-   * those stored for its first call (`KeyMatching.ts`). Returns `undefined` if the command needs no
-   * change.
+   * Rewrites a repeated command to match what is stored for its first call, or refuses its key
+   * (`KeyMatching.ts`). Returns `undefined` if the command needs no change.
    */
   readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }

@@ -303,6 +303,11 @@ export class CommandRunner<S, C, R> {
     return command[0] === 0 ? this.#applyMarked(committed, failures) : this.#execute(command, committed, failures)
   }
 
+  /** Logs `text` with the next batch of commands, unless it has been logged before. */
+  warn(text: string): void {
+    this.#warnings.add(text)
+  }
+
   readonly apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
       const failures: Array<Failure> = []

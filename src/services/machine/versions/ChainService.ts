@@ -224,7 +224,8 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 })
 
 export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
-  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys, keyRecordsOf(chain))
+  const warn = (text: string): void => running.current.held.warn(text)
+  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys, keyRecordsOf(chain), warn)
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)

@@ -1,8 +1,8 @@
 /**
  * Lets the leader recognize a repeated command although the first call came from another release of
- * the client, which computed another idempotency key or another *fingerprint* (the hash of the
- * payload). The leader rewrites the command to match the stored key before it appends it, so
- * `apply` never has to compute a key.
+ * the client, which computed another *fingerprint* (the hash of the payload), or no idempotency
+ * key. The leader rewrites the command to match the stored key before it appends it, so `apply`
+ * never has to compute a key.
  */
 import * as Equal from "effect/Equal"
 import * as Iterable from "effect/Iterable"
@@ -71,6 +71,17 @@ function* possible(all: ReadonlyArray<Candidates>, filled: Filled): Generator<st
   }
 }
 
+const editedKey = (tag: string, version: number): Uint8Array =>
+  Reply.tooNew({
+    message: `the client's primaryKey of ${tag} gives a different key than in version ${version}, which still runs, `
+      + "so a repeated call could run twice. Send it again after the switch; titan status says why that waits",
+    servers: []
+  })
+
+const otherKey = (tag: string): string =>
+  `a client's primaryKey of ${tag} gives a different key than this server's, so a call that another program repeats runs `
+  + "again: give every client and server the same function, and let it depend only on the payload"
+
 export class KeyMatching {
   /** The procedures for which this server, as the leader, has seen a key that wasn't stored yet. */
   readonly used: Set<string> = new Set()
@@ -78,6 +89,7 @@ export class KeyMatching {
   readonly #chain: Versions
   readonly #convert: VersionSchemas["convert"]
   readonly #keys: KeyTable
+  readonly #warn: (text: string) => void
   readonly #fingerprints = new Map<Contract, Fingerprints<unknown>>()
   /**
    * Maps the hash of a procedure's name (`procedureIn`) to the version in which it was last seen to
@@ -85,11 +97,18 @@ export class KeyMatching {
    */
   readonly #withoutKey = new Map<number | undefined, Contract>()
 
-  constructor(chain: Versions, convert: VersionSchemas["convert"], keys: KeyTable, recordOf: Delivery["keyRecordOf"]) {
+  constructor(
+    chain: Versions,
+    convert: VersionSchemas["convert"],
+    keys: KeyTable,
+    recordOf: Delivery["keyRecordOf"],
+    warn: (text: string) => void
+  ) {
     this.#chain = chain
     this.#convert = convert
     this.#keys = keys
     this.recordOf = recordOf
+    this.#warn = warn
   }
 
   #fingerprintsOf(contract: Contract): Fingerprints<unknown> {
@@ -155,7 +174,7 @@ export class KeyMatching {
     const own = candidatesOf(running)
     const all = [own, ...forms.slice(1).map(candidatesOf)]
     for (const hash of possible(all, filledBy(command, own))) {
-      if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withHash(command, "fingerprint", hash) }
+      if (hash.startsWith(kept.fingerprint)) return { command: KeyEntries.withFingerprint(command, hash) }
     }
     return refused(forms)
   }
@@ -167,8 +186,8 @@ export class KeyMatching {
 
   /**
    * True if all servers have computed the same key for this procedure's sample command. If they
-   * haven't, its `primaryKey` may depend on the clock or the host's name. A key that the leader
-   * computes could then be that of another call.
+   * haven't, its `primaryKey` may depend on the clock or the host's name, and a client's key may
+   * rightly differ from the leader's.
    */
   #isAgreed({ contract, value }: Form): boolean {
     const mark = this.recordOf(contract.version)?.marks[tagOf(value)]
@@ -176,13 +195,19 @@ export class KeyMatching {
   }
 
   /**
-   * Handles a client whose `primaryKey` function differs from the leader's. `command` already has
-   * the key that the leader has computed. Returns `undefined` unless that key is stored, so that
-   * the client's own key stays. A stored key wins even if the fingerprints differ, because that
-   * doesn't prove another payload. The call is then refused instead of running twice.
+   * Handles a client whose `primaryKey` gives another key than the leader's. The leader never
+   * replaces that key, because a new call could then get the reply of another one.
+   *
+   * A later version is refused until the switch, which happens only if that version keeps the keys
+   * or drops them on purpose. A client of the running version only gets a warning, because its key
+   * may contain a setting of its program, and it would be refused for good.
    */
-  #rekeyed(command: Uint8Array, running: Form): Matched | undefined {
-    return this.#keys.has(command) && this.#isAgreed(running) ? this.#withFingerprint(command, running) : undefined
+  #withOtherKey(command: Uint8Array, running: Form, isOfLaterVersion: boolean): Matched | undefined {
+    if (!this.#isAgreed(running)) return undefined
+    const tag = tagOf(running.value)
+    if (isOfLaterVersion) return { command, refusal: editedKey(tag, running.contract.version) }
+    this.#warn(otherKey(tag))
+    return undefined
   }
 
   /**
@@ -223,8 +248,7 @@ export class KeyMatching {
     this.used.add(tagOf(value))
     const id = hashOf(key)
     if (isKeyed) {
-      if (KeyEntries.hasId(command, id)) return undefined
-      return this.#rekeyed(KeyEntries.withHash(command, "id", id), running)
+      return KeyEntries.hasId(command, id) ? undefined : this.#withOtherKey(command, running, isOfLaterVersion)
     }
     const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)
     const matched = this.#withFingerprint(KeyEntries.keyed(keepSeconds, id, fingerprint, command), running)

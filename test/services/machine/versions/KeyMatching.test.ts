@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Logger from "effect/Logger"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
@@ -8,7 +9,6 @@ import { a, call, deploy, following, keyed, release, running, unkeyed } from "..
 const first = release({ commands: [keyed("Pay")] })
 const reasonOf = (...given: Parameters<typeof call>) => Effect.map(Effect.flip(call(...given)), ({ reason }) => reason)
 const finerKey = ({ cents, order }: typeof a) => `${order}/${cents}`
-const country = Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed("DE")))
 
 describe("the leader", () => {
   it.effect("adds the key for a client of the next version, which has lost it", () =>
@@ -35,71 +35,54 @@ describe("the leader", () => {
     }).pipe(running(older, 1))
   })
 
-  it.effect("leaves a client its key if each server computes another one", () =>
+  it.effect("leaves a client of the running version its own key, and warns once", () => {
+    const at = (shop: string) => release({ commands: [keyed("Pay", {}, ({ order }) => `${shop}/${order}`)] })
+    const lines: Array<string> = []
+    const warnings = () => lines.filter((line) => line.includes("primaryKey of Pay gives a different key"))
+    return Effect.gen(function*() {
+      for (const order of ["1", "2"]) yield* call(at("web"), "Pay", { order, cents: 100 })
+      assert.isEmpty(warnings())
+      assert.strictEqual(yield* call(at("kiosk"), "Pay", { order: "1", cents: 7 }), 207)
+      for (let i = 0; i < 2; i++) assert.strictEqual(yield* call(at("kiosk"), "Pay", { order: "2", cents: 100 }), 307)
+      assert.lengthOf(warnings(), 1)
+    }).pipe(
+      running(at("web"), 1),
+      Effect.provideService(Logger.CurrentLoggers, new Set([Logger.make(({ message }) => lines.push(String(message)))]))
+    )
+  })
+
+  it.effect("refuses the edited key of the next version until the switch", () =>
     Effect.gen(function*() {
-      const on = (host: string) => release({ commands: [keyed("Pay", {}, ({ order }) => `${host}/${order}`)] })
-      const cluster = yield* TestCluster.TestCluster
-      for (const id of cluster.ids) yield* deploy(on(id), [id])
-      const leader = yield* cluster.awaitLeader
-      assert.strictEqual(yield* call(on(leader), "Pay", a), 100)
-      assert.strictEqual(yield* call(on("other"), "Pay", a), 200)
+      const next = following(first, { commands: [keyed("Pay", {}, finerKey)], dropKeys: ["Pay"] })
+      const b = { order: "b", cents: 1 }
+      yield* call(first, "Pay", a)
+      for (const payment of [a, b]) {
+        const { message } = yield* Effect.flip(call(next, "Pay", payment))
+        assert.match(message, /^not applied: the client's primaryKey of Pay gives a different key than in version 1/)
+      }
+      assert.strictEqual(yield* call(first, "Pay", b), 101)
+      yield* deploy(next)
+      assert.strictEqual(yield* call(next, "Pay", { ...b, cents: 2 }), 103)
     }).pipe(running(first)))
 
-  it.effect("leaves a client its key if its own depends on the clock", () => {
+  it.effect("leaves the next version its key if each server computes another one", () =>
+    Effect.gen(function*() {
+      const on = (host: string) => ({ commands: [keyed("Pay", {}, ({ order }) => `${host}/${order}`)] })
+      const cluster = yield* TestCluster.TestCluster
+      for (const id of cluster.ids) yield* deploy(release(on(id)), [id])
+      const leading = release(on(yield* cluster.awaitLeader))
+      assert.strictEqual(yield* call(leading, "Pay", a), 100)
+      assert.strictEqual(yield* call(following(leading, on("other")), "Pay", a), 200)
+    }).pipe(running(first)))
+
+  it.effect("leaves the next version its key if the running one depends on the clock", () => {
     const daily = release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/${Math.sign(Date.now())}`)] })
     return Effect.gen(function*() {
       yield* call(daily, "Pay", a)
-      const tomorrow = release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/2`)] })
+      const tomorrow = following(daily, { commands: [keyed("Pay", {}, ({ order }) => `${order}/2`)] })
       assert.strictEqual(yield* call(tomorrow, "Pay", a), 200)
     }).pipe(running(daily, 1))
   })
-
-  it.effect("refuses a client with a finer key another payload under the stored one", () =>
-    Effect.gen(function*() {
-      const edited = release({ commands: [keyed("Pay", {}, finerKey)] })
-      yield* call(first, "Pay", a)
-      assert.strictEqual(yield* reasonOf(edited, "Pay", { ...a, cents: 1 }), "KeyReused")
-    }).pipe(running(first, 1)))
-
-  it.effect.each([
-    { size: 20_001, names: "ab", stated: "b" },
-    { size: 15_000, names: "abcd", stated: "bd" },
-    { size: 0, names: "abcdef", stated: "bdf" }
-  ])("refuses such a client if it can't try all forms of $size values and the defaults $names", (one) => {
-    const byName = <A>(names: string, of: (name: string) => A) =>
-      Object.fromEntries(names.split("").map((name) => [name, of(name)]))
-    const fields = {
-      numbers: Schema.Array(Schema.Int),
-      ...byName(one.names, (name) => Schema.String.pipe(Schema.withConstructorDefault(Effect.succeed(name))))
-    }
-    const till = release({ commands: [keyed("Pay", fields)] })
-    const edited = release({ commands: [keyed("Pay", fields, finerKey)] })
-    const payload = { ...a, numbers: Array(one.size).fill(1) }
-    return Effect.gen(function*() {
-      yield* call(till, "Pay", { ...payload, ...byName(one.stated, String) })
-      assert.strictEqual(yield* reasonOf(edited, "Pay", payload), "KeyReused")
-      assert.strictEqual(yield* call(till, "Pay", { ...payload, order: "b" }), 200)
-    }).pipe(running(till, 1))
-  })
-
-  it.effect("refuses such a client if its repetition differs by one of two defaults of the same name", () => {
-    const address = Schema.Struct({ country })
-    const till = release({ commands: [keyed("Pay", { from: address, to: address })] })
-    const edited = release({ commands: [keyed("Pay", { from: address, to: address }, finerKey)] })
-    return Effect.gen(function*() {
-      yield* call(till, "Pay", { ...a, from: {}, to: { country: "DE" } })
-      assert.strictEqual(yield* reasonOf(edited, "Pay", { ...a, from: { country: "DE" }, to: {} }), "KeyReused")
-    }).pipe(running(till, 1))
-  })
-
-  it.effect("finds the stored key for a client with another primaryKey, and leaves it its new ones", () =>
-    Effect.gen(function*() {
-      const edited = release({ commands: [keyed("Pay", {}, finerKey)] })
-      yield* call(first, "Pay", a)
-      assert.strictEqual(yield* call(edited, "Pay", a), 100)
-      yield* call(edited, "Pay", { order: "b", cents: 1 })
-      assert.strictEqual(yield* call(edited, "Pay", { order: "b", cents: 2 }), 103)
-    }).pipe(running(first)))
 
   it.effect("knows a repetition whose new field has the value that convert gives it", () =>
     Effect.gen(function*() {
