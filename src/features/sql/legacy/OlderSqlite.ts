@@ -4,13 +4,14 @@
  */
 import type { Connection, Prepared } from "../engine/Connection.ts"
 import { orUndefined } from "../model/Messages.ts"
+import { withoutComments } from "../model/SqlText.ts"
 
 /** Returns true if a version, such as 3053004, is from before these changes. */
 export const isOlder = (version: number): boolean => version < 3_054_000
 
 /** Returns a modifier of a date that SQLite 3.54 treats as older versions treat `modifier`. */
 export const asModifier = (modifier: string): string | undefined => {
-  const day = /^weekday \s*-(.+)/s.exec(modifier)?.[1]
+  const day = /^weekday [ \t-\r]*-(.+)/s.exec(modifier)?.[1]
   if (day !== undefined && Number(day) === 0) return `weekday +${day}`
   return day !== undefined || modifier.startsWith("end of ") ? "unknown" : undefined
 }
@@ -22,18 +23,21 @@ export const isNewError = (message: string): boolean =>
 /** Older versions end the text at `%j`. This finds only a format that is written in the call. */
 const jsonFormat = /\b(?:format|printf)\s*\(\s*'(?:[^'%]|''|%[^a-z%']*l{0,2}[a-ikm-z%])*%[^a-z%']*l{0,2}j/i
 
+const hasJsonFormat = (sql: string): boolean => /format|printf/i.test(sql) && jsonFormat.test(withoutComments(sql))
+
 const callsJsonFormat = (connection: Connection, sql: string): boolean =>
-  jsonFormat.test(sql) || connection.perSchema(
+  hasJsonFormat(sql) || connection.perSchema(
     "format with %j",
-    () => connection.own("select sql from sqlite_schema").all().some((row) => jsonFormat.test(`${row["sql"]}`))
+    () => connection.own("select sql from sqlite_schema").all().some((row) => hasJsonFormat(`${row["sql"]}`))
   )
 
 const addedCheck = /\btable\b(.+?)\badd\s+(?:constraint\b.+?)?\bcheck\s*(\(.*\))/is
 
 /** Older versions refuse to add a `check` that is null for a row. */
 const addsCheckOverNull = (connection: Connection, sql: string): boolean => {
-  const [, table, condition] = addedCheck.exec(sql) ?? []
-  if (condition === undefined) return false
+  const [, table, condition] = addedCheck.exec(withoutComments(sql)) ?? []
+  // A call of `random` here would change the seeded numbers of the following statements.
+  if (condition === undefined || /\brandom(?:blob)?\s*\(/i.test(condition)) return false
   const find = (): unknown => connection.database.prepare(`select 1 from ${table} where ${condition} is null`).get()
   return orUndefined(() => connection.authorized(find)) !== undefined
 }

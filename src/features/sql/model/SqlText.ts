@@ -31,6 +31,10 @@ export const mayRead = (sql: string): boolean => /^(?:select|with|values|explain
  */
 export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
 
+/** Replaces comments by spaces. */
+export const withoutComments = (sql: string): string =>
+  sql.replace(quotedOrComment, (found) => /^[-/]/.test(found) ? " " : found)
+
 /** Returns a prefix of `sql` that contains the whole first statement, and possibly more. */
 export const firstOf = (sql: string): string => {
   semicolon.lastIndex = 0

@@ -87,16 +87,29 @@ describe("the writer", () => {
       "insert into t values (format('%j', 'a'))",
       "insert into t values (PRINTF ( 'it''s %lld, 5%% and %-5J', 1, 'a'))",
       "alter table t add check (a > 0)",
+      "alter table t add -- why\n check (a > 0)",
       "alter table main.\"t\" add constraint positive check(a > 0);"
     ])("stops before it stores another result for %s", (sql) => {
       expect(() => apply(sql)).toThrow("older version of SQLite")
       expect(apply(sql, 3_054_000)).toEqual([])
     })
 
+    it("draws the same random numbers after a new check", () => {
+      const works = workOf(["alter table t add check (random() <> 0)", "insert into t values (random())"])
+      const [older, newer] = [3_053_004, 3_054_000].map((sqlite) => {
+        const copy = opened(`${schema}; insert into t values (1)`)
+        copy.apply([committedOf(2, works, { schema: copy.writer.state().schema, sqlite })])
+        return copy.read("select * from t")
+      })
+      expect(newer).toHaveLength(2)
+      expect(older).toEqual(newer)
+    })
+
     it.each([
       "insert into t values (format('100%%j %03d', strftime('%j', '2024-02-07')))",
       "insert into t values ('end of month')",
-      "alter table t add check (a is null or a > 0)",
+      "insert into t values (1) /* not format('%j') */;",
+      "alter table t add check (a is null or a > 0) /* in cents (not euros) */;",
       "alter table t add column b check (a > 0)"
     ])("applies %s", (sql) => {
       expect(apply(sql)).toEqual([])
