@@ -20,7 +20,7 @@ export const problems = {
     check: "versions",
     topic: "versions",
     text: "{machine} cannot begin at version {value}, which is missing on {servers}",
-    advice: "the other servers lack the old version, so they can't run its commands: start {servers} with a program "
+    advice: "the other servers lack the old version, so its commands are refused: start every server with a program "
       + "that has both versions, joined by upgrade"
   },
   versionUnnumbered: {

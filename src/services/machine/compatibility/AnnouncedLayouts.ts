@@ -19,6 +19,7 @@ import { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { hostedBy } from "../interface/HostedMachines.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
+import { announcedName } from "../interface/UpgradeTargets.ts"
 
 export type Announcement = Readonly<Record<string, number>>
 
@@ -145,6 +146,13 @@ export const findChecks = (
   const prefix = checksPrefixOf(name, version)
   const text = Object.keys(announcement).find((one) => one.startsWith(prefix))?.slice(prefix.length)
   return text === undefined ? undefined : Result.getOrUndefined(Result.try(() => checksJson.decode(unpack(text))))
+}
+
+/** Returns true if a server has announced the layouts of only later versions of a machine. */
+export const hasOnlyLater = (announcement: Announcement, name: string, version: number): boolean => {
+  const has = (one: number): boolean => Object.keys(announcement).some((key) => key.startsWith(prefixOf(name, one)))
+  const newest = announcement[announcedName(name)] ?? 1
+  return newest > version && has(newest) && !has(version)
 }
 
 /**

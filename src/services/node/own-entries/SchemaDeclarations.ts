@@ -15,7 +15,7 @@ import type { Proposal } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { Agreement, declarable, type Member, type Verdict } from "../../machine/compatibility/Agreement.ts"
-import { layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
+import { hasOnlyLater, layoutOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import type { Schemas } from "../../machine/compatibility/StartupCheck.ts"
 import { isBookkeeping } from "../../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
@@ -182,11 +182,23 @@ export class SchemaDeclarations implements Source {
     return agreement.judge(command, level > usedLevel)
   }
 
+  /**
+   * Returns true if a command would stop a connected member whose program lacks the running
+   * version. Once this server has applied a command, that member must stop anyway.
+   */
+  #wouldStopMember({ declarations, machine, name }: Typed): boolean {
+    return machine.nodeHooks?.versions?.hasCommands() === false &&
+      this.#members.some(({ announcement, isConnected }) =>
+        isConnected && hasOnlyLater(announcement ?? {}, name, declarations.version())
+      )
+  }
+
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     if (this.#typed.length === 0) return undefined
     const hosted = this.#hosted.find(command)
     if (!isTyped(hosted)) return undefined
     if (!this.#isFresh || state.term !== this.#term) this.#lookAtMembers(state)
+    if (this.#wouldStopMember(hosted)) return "Soon"
     const agreement = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))
     this.#isFresh = agreement?.isComplete !== false
     if (agreement?.isComplete !== false) return undefined

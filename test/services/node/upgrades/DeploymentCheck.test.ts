@@ -106,6 +106,18 @@ describe("a program without version 1 of a machine that has had no command", () 
       assert.strictEqual(yield* add(cluster, next), 1)
     }))
 
+  it.effect("keeps running if it has started first, because the leader refuses that version's commands", () =>
+    Effect.gen(function*() {
+      const cluster = yield* unused
+      for (const id of cluster.ids) yield* cluster.crash(id)
+      for (const id of ["n2", "n3"]) yield* whileTimePasses(cluster.restartWith(id, program(next)))
+      yield* whileTimePasses(cluster.restartWith("n1", program(first)))
+      yield* whileTimePasses(cluster.client.transferLeadership("n1"))
+      assert.deepInclude<object>(yield* Effect.flip(add(cluster, first)), { outcome: "not-applied" })
+      for (const id of cluster.ids) yield* whileTimePasses(cluster.restartWith(id, program(careful)))
+      assert.strictEqual(yield* add(cluster, careful), 1)
+    }))
+
   it.effect("starts while a member lacks the machine", () =>
     Effect.gen(function*() {
       const cluster = yield* unused
