@@ -185,8 +185,8 @@ export interface Options<Version, C extends Procedure, Q extends Procedure, E, O
   readonly sharedKeys?: { readonly [Tag in NoInfer<C>["_tag"]]?: string }
   /**
    * The procedures whose remembered `primaryKey` values may stop matching. List a procedure here if
-   * this release of your program removes it, or removes or edits its `primaryKey`. A repetition of
-   * an earlier call then runs again.
+   * this release of your program removes it, or removes or edits its `primaryKey`. A call then
+   * runs again if one attempt uses the earlier release, and another uses this one.
    */
   readonly dropKeys?: ReadonlyArray<string>
   /**

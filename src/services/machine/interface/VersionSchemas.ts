@@ -32,6 +32,11 @@ export interface VersionSchemas {
   readonly all: readonly [VersionSchema, ...Array<VersionSchema>]
   /** Converts a command to a later version, or throws the reason why it can't. */
   readonly convert: (command: Uint8Array, from: number, to: number) => Uint8Array
+  /**
+   * Returns the procedures whose idempotency keys a version after `version` loses without
+   * `dropKeys`. Only clients have this function.
+   */
+  readonly keysLostAfter?: (version: number) => ReadonlyArray<string>
 }
 
 /**
@@ -41,15 +46,13 @@ export interface VersionSchemas {
 export interface Matched {
   readonly command: Uint8Array
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
-  /** The reply to a command that must not be applied. */
-  readonly refusal?: Uint8Array
 }
 
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
   /**
-   * Rewrites a repeated command to match what is stored for its first call, or refuses its key
-   * (`KeyMatching.ts`). Returns `undefined` if the command needs no change.
+   * Rewrites a repeated command to match what is stored for its first call (`KeyMatching.ts`).
+   * Returns `undefined` if the command needs no change.
    */
   readonly matchKey?: ((command: Uint8Array, isOfLaterVersion: boolean) => Matched | undefined) | undefined
 }

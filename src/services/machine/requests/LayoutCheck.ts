@@ -8,6 +8,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as UndefinedFields from "../compatibility/UndefinedFields.ts"
+import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
@@ -179,6 +180,21 @@ const resultCheck = ({ codecs }: Layouts.VersionSchema, { from, name, to }: Dire
   return (bytes) => Result.getOrUndefined(Result.try(() => byProcedure.get(tagOf(codecs.command.decode(bytes)))))
 }
 
+/**
+ * Returns a check for commands whose idempotency key the running `version` would compute
+ * differently, so that a repetition by one of its clients would run again. A command without a key
+ * passes, because the leader adds that version's key (`KeyMatching.ts`).
+ */
+const keyCheck = (versionSchemas: Layouts.VersionSchemas, client: Layouts.VersionSchema, version: number): Check => {
+  const lost = versionSchemas.keysLostAfter?.(version) ?? []
+  return (bytes) => {
+    const tag = lost.length > 0 && isKeyed(bytes) ? tagOf(client.codecs.command.decode(bytes)) : undefined
+    return tag !== undefined && lost.includes(tag)
+      ? `this release has edited the primaryKey of ${tag}, so a repeated call could run twice`
+      : undefined
+  }
+}
+
 const requestCheck = (
   versionSchemas: Layouts.VersionSchemas,
   client: Layouts.VersionSchema,
@@ -193,12 +209,13 @@ const requestCheck = (
   const requests: Direction = { name: kind, from: describe(schema), to, schema, maker: writer.maker }
   const check = checkOf(requests, conflict, true)
   const ofAdditions = kind === "command" && version === client.version ? additionCheck(requests) : undefined
+  const ofKey = isEarly ? keyCheck(versionSchemas, client, version) : undefined
   return (bytes) => {
     if (isEarly && !meansTheSame(versionSchemas, client, version, bytes)) {
       return "the server may not know this command (see the option isKnown of Machine.make, or else of upgrade)"
     }
     const problem = check?.(bytes)
-    if (problem === undefined) return ofAdditions?.(bytes)
+    if (problem === undefined) return ofAdditions?.(bytes) ?? ofKey?.(bytes)
     return `the server would misread this ${kind} (from client to server, ${problem})`
   }
 }

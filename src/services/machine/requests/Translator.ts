@@ -84,8 +84,8 @@ const checkName = (
   if (offer.unknown.has(_tag)) throw new Error(`it has become ${_tag}, whose result the client cannot read`)
 }
 
-const joined = ({ finish, ...matched }: Layouts.Matched, { finish: last }: Translated): Translated => ({
-  ...matched,
+const joined = ({ command, finish }: Layouts.Matched, { finish: last }: Translated): Translated => ({
+  command,
   finish: finish && last ? (reply) => last(finish(reply)) : finish ?? last
 })
 

@@ -17,7 +17,7 @@ import { type Candidates, countOmissions, Fingerprints, hashOf } from "../keys/F
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
-import { unknown } from "./KeyChanges.ts"
+import { unknown } from "../typed/KeyChanges.ts"
 
 const attempt = <A>(work: () => A): A | undefined => Result.getOrUndefined(Result.try(work))
 
@@ -71,16 +71,9 @@ function* possible(all: ReadonlyArray<Candidates>, filled: Filled): Generator<st
   }
 }
 
-const editedKey = (tag: string, version: number): Uint8Array =>
-  Reply.tooNew({
-    message: `the client's primaryKey of ${tag} gives a different key than in version ${version}, which still runs, `
-      + "so a repeated call could run twice. Send it again after the switch; titan status says why that waits",
-    servers: []
-  })
-
 const otherKey = (tag: string): string =>
-  `a client's primaryKey of ${tag} gives a different key than this server's, so a call that another program repeats runs `
-  + "again: give every client and server the same function, and let it depend only on the payload"
+  `a client's primaryKey of ${tag} gives a different key than this server's, so a call runs again if another program `
+  + "repeats it: give all programs the same function, which joins named fields of the payload and reads no setting"
 
 export class KeyMatching {
   /** The procedures for which this server, as the leader, has seen a key that wasn't stored yet. */
@@ -195,22 +188,6 @@ export class KeyMatching {
   }
 
   /**
-   * Handles a client whose `primaryKey` gives another key than the leader's. The leader never
-   * replaces that key, because a new call could then get the reply of another one.
-   *
-   * A later version is refused until the switch, which happens only if that version keeps the keys
-   * or drops them on purpose. A client of the running version only gets a warning, because its key
-   * may contain a setting of its program, and it would be refused for good.
-   */
-  #withOtherKey(command: Uint8Array, running: Form, isOfLaterVersion: boolean): Matched | undefined {
-    if (!this.#isAgreed(running)) return undefined
-    const tag = tagOf(running.value)
-    if (isOfLaterVersion) return { command, refusal: editedKey(tag, running.contract.version) }
-    this.#warn(otherKey(tag))
-    return undefined
-  }
-
-  /**
    * Rewrites a repeated command to carry the key and the fingerprint that are stored for its first
    * call. Returns `undefined` if the command needs no change. The command must be encoded with the
    * running version's schema.
@@ -248,7 +225,10 @@ export class KeyMatching {
     this.used.add(tagOf(value))
     const id = hashOf(key)
     if (isKeyed) {
-      return KeyEntries.hasId(command, id) ? undefined : this.#withOtherKey(command, running, isOfLaterVersion)
+      // Never replace or refuse a client's key. It may rightly differ, for example if it contains a
+      // setting of that program, and a new call would then get the reply of another one.
+      if (!KeyEntries.hasId(command, id) && this.#isAgreed(running)) this.#warn(otherKey(tagOf(value)))
+      return undefined
     }
     const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)
     const matched = this.#withFingerprint(KeyEntries.keyed(keepSeconds, id, fingerprint, command), running)

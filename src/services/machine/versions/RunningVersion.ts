@@ -21,9 +21,9 @@ import { KeyTable } from "../keys/KeyTable.ts"
 import { Consumers } from "../subscriptions/Consumers.ts"
 import { EventHistory } from "../subscriptions/EventHistory.ts"
 import type { Chain } from "../typed/Definition.ts"
+import * as KeyChanges from "../typed/KeyChanges.ts"
 import { LeaderTrust } from "../typed/LeaderTrust.ts"
 import * as ReducerMachine from "../typed/ReducerMachine.ts"
-import * as KeyChanges from "./KeyChanges.ts"
 import * as VersionConversion from "./VersionConversion.ts"
 
 type Version = ReducerMachine.Version

@@ -3,7 +3,6 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
-import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { a, call, deploy, following, keyed, release, running, unkeyed } from "../keys/releases.ts"
 
 const first = release({ commands: [keyed("Pay")] })
@@ -51,37 +50,24 @@ describe("the leader", () => {
     )
   })
 
-  it.effect("refuses the edited key of the next version until the switch", () =>
+  it.effect("gets no call with an edited key from the next version, unless that drops the keys", () =>
     Effect.gen(function*() {
-      const next = following(first, { commands: [keyed("Pay", {}, finerKey)], dropKeys: ["Pay"] })
+      const commands = [keyed("Pay", {}, finerKey)]
       const b = { order: "b", cents: 1 }
       yield* call(first, "Pay", a)
       for (const payment of [a, b]) {
-        const { message } = yield* Effect.flip(call(next, "Pay", payment))
-        assert.match(message, /^not applied: the client's primaryKey of Pay gives a different key than in version 1/)
+        const { message } = yield* Effect.flip(call(following(first, { commands }), "Pay", payment))
+        assert.match(message, /^not applied: this release has edited the primaryKey of Pay/)
       }
-      assert.strictEqual(yield* call(first, "Pay", b), 101)
-      yield* deploy(next)
-      assert.strictEqual(yield* call(next, "Pay", { ...b, cents: 2 }), 103)
+      assert.strictEqual(yield* call(following(first, { commands, dropKeys: ["Pay"] }), "Pay", b), 101)
     }).pipe(running(first)))
 
-  it.effect("leaves the next version its key if each server computes another one", () =>
-    Effect.gen(function*() {
-      const on = (host: string) => ({ commands: [keyed("Pay", {}, ({ order }) => `${host}/${order}`)] })
-      const cluster = yield* TestCluster.TestCluster
-      for (const id of cluster.ids) yield* deploy(release(on(id)), [id])
-      const leading = release(on(yield* cluster.awaitLeader))
-      assert.strictEqual(yield* call(leading, "Pay", a), 100)
-      assert.strictEqual(yield* call(following(leading, on("other")), "Pay", a), 200)
-    }).pipe(running(first)))
-
-  it.effect("leaves the next version its key if the running one depends on the clock", () => {
-    const daily = release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/${Math.sign(Date.now())}`)] })
+  it.effect("takes the next version's call if only a setting of its program changes the key", () => {
+    const at = (shop: string) => ({ commands: [keyed("Pay", {}, ({ order }) => `${shop}/${order}`)] })
     return Effect.gen(function*() {
-      yield* call(daily, "Pay", a)
-      const tomorrow = following(daily, { commands: [keyed("Pay", {}, ({ order }) => `${order}/2`)] })
-      assert.strictEqual(yield* call(tomorrow, "Pay", a), 200)
-    }).pipe(running(daily, 1))
+      yield* call(release(at("web")), "Pay", a)
+      assert.strictEqual(yield* call(following(release(at("kiosk")), at("kiosk")), "Pay", a), 200)
+    }).pipe(running(release(at("web")), 1))
   })
 
   it.effect("knows a repetition whose new field has the value that convert gives it", () =>

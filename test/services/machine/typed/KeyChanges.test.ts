@@ -4,7 +4,7 @@ import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
-import * as KeyChanges from "../../../../src/services/machine/versions/KeyChanges.ts"
+import * as KeyChanges from "../../../../src/services/machine/typed/KeyChanges.ts"
 import * as Simulation from "../../../../src/testing/Simulation.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import {

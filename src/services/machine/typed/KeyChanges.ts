@@ -4,6 +4,7 @@
  * `primaryKey` wouldn't work, because bundlers change it. So this module compares the keys that the
  * two programs compute for a sample command. The hash of that key is the procedure's *mark*.
  */
+import * as Arr from "effect/Array"
 import * as Result from "effect/Result"
 import type * as SchemaAST from "effect/SchemaAST"
 import { AmbientValues } from "../audit/AmbientValues.ts"
@@ -12,7 +13,7 @@ import { resolved } from "../encoding/SchemaLayout.ts"
 import type { Delivery } from "../interface/NodeHooks.ts"
 import { hashOf } from "../keys/Fingerprints.ts"
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
-import type { Contract } from "../typed/Contract.ts"
+import type { Contract, Versions } from "./Contract.ts"
 
 const depthMax = 4
 
@@ -112,13 +113,13 @@ const harmOf = (tags: ReadonlyArray<string>): string =>
   `would not find the idempotency keys of ${tags.join(" and ")}, so a repeated call would run again`
 
 const cureFor = (tags: ReadonlyArray<string>): string =>
-  "Keep the procedure, its primaryKey, and the option sharedKeys if an earlier release had it. If you call "
+  "Keep the procedure, its primaryKey as it was, and the option sharedKeys if an earlier release had it. If you call "
   + "setPayload, which removes the key, use Rpc.make instead. A new name needs the next version, with convert and "
-  + `sharedKeys: { NewName: "${tags[0]}" }. If no caller repeats an earlier call, give Machine.make `
-  + `dropKeys: ${JSON.stringify(tags)} (docs/change-machines.md#idempotency-keys)`
+  + `sharedKeys: { NewName: "${tags[0]}" }. To give up the keys, pause these calls until every server and client has `
+  + `the release, and give Machine.make dropKeys: ${JSON.stringify(tags)} (docs/change-machines.md#idempotency-keys)`
 
-/** Returns the reason why a machine with stored keys must not switch to `next`, if there is one. */
-export const switchProblem = (previous: Contract, next: Contract): string | undefined => {
+/** Returns the procedures whose keys `next` loses, unless it lists them in `dropKeys`. */
+const lostBy = (previous: Contract, next: Contract): ReadonlyArray<string> => {
   const convert = next.conversions?.command ?? ((old: unknown): unknown => old)
   const lost = samplesOf(previous).flatMap((sample) => {
     const tag = tagOf(sample)
@@ -129,7 +130,18 @@ export const switchProblem = (previous: Contract, next: Contract): string | unde
     const isCompared = before !== unknown && after !== unknown && after !== undefined
     return (isCompared ? before === after : isKept(tag, before, next)) ? [] : [tag]
   })
-  const tags = notDropped(next, lost)
+  return notDropped(next, lost)
+}
+
+/** Returns the procedures whose keys any version of `chain` after `version` loses. */
+export const lostAfter = (chain: Versions, version: number): ReadonlyArray<string> => {
+  const later = chain.filter((one) => one.version >= version)
+  return Arr.zipWith(later, later.slice(1), lostBy).flat()
+}
+
+/** Returns the reason why a machine with stored keys must not switch to `next`, if there is one. */
+export const switchProblem = (previous: Contract, next: Contract): string | undefined => {
+  const tags = lostBy(previous, next)
   return tags.length === 0 ? undefined : `version ${next.version} ${harmOf(tags)}. ${cureFor(tags)}`
 }
 
