@@ -497,6 +497,7 @@ export const check = <
       yield* Effect.yieldNow
     }
     if (seeds > 0) untested.warn()
+    hazards.checkKeyOrder(workload.command)
     hazards.checkOlderClients(workload.command, deployed, allowMissingKeys)
     hazards.warn()
     if (picture !== undefined && seeds > 0) {

@@ -16,8 +16,10 @@ import type { Machine, Reducer } from "../../services/StateMachine.ts"
 import { attempted } from "../history/Replay.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
-import { type DrawCommand, withoutKeys } from "../versions/AddedKeys.ts"
+import { withoutKeys } from "../versions/AddedKeys.ts"
+import type { DrawCommand } from "../versions/SampleCommands.ts"
 import type { Previous } from "./DeploymentWorkload.ts"
+import { dependingOnOrder } from "./KeyOrder.ts"
 
 /**
  * The `Math` functions whose last digit depends on the JavaScript engine. Servers that use them in
@@ -59,6 +61,8 @@ const problems = {
     + "Correct initial, or the schema",
   largeInitial: "is larger than 1 MiB, so the log can't hold it, and servers may begin with different states. "
     + "Add the data by commands",
+  keyOrder: "depends on the order of the entries in a record, Map or Set, so a repetition with another order runs "
+    + "again. Make the key from an id that the caller chooses, or sort the entries",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
     + "so the servers can run out of memory. Remove it from shrinks"
 }
@@ -186,6 +190,13 @@ export class Hazards<S, C, R, Q, A> {
         `version ${version} has no number, so the commands of a client with its definition count as those of `
         + `version 1, and are converted. Add "version: ${version}" to it`
     )
+  }
+
+  /** Looks for a `primaryKey` that gives equal payloads different keys. */
+  checkKeyOrder(command: DrawCommand): void {
+    for (const tag of this.#chain ? dependingOnOrder(Arr.lastNonEmpty(this.#chain), command) : []) {
+      this.#note(`order of ${tag}`, () => `the primaryKey of ${tag} ${problems.keyOrder}`)
+    }
   }
 
   /**

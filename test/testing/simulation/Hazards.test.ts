@@ -106,6 +106,49 @@ it.effect("warns of nothing in a healthy machine or plain object, and restores M
     assert.strictEqual(Math.pow, pow)
   }))
 
+describe("a primaryKey and the order of entries", () => {
+  type Payload = { order: string; items: Iterable<unknown> }
+
+  const orderWarningsOf = Effect.fn(function*(items: Schema.Top, keyOf: (payload: Payload) => string) {
+    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
+    yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
+    const machine = release({ commands: [unkeyed("Tip"), keyed("Pay", { items }, keyOf as never)] })
+    const command = () => ({ _tag: "Tip", order: "a", cents: 1 })
+    yield* Simulation.check(machine, { command }, { seeds: 1, size: 1, faultyMs: 100 })
+    return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
+  }, Effect.scoped)
+
+  const Counts = Schema.Record(Schema.String, Schema.Int)
+  const listed = ({ items }: Payload) => JSON.stringify([...items])
+  let calls = 0
+
+  it.effect.each(
+    [
+      ["a record", Counts, JSON.stringify],
+      ["a record in a list", Schema.Array(Schema.Struct({ counts: Counts })), JSON.stringify],
+      ["a Map", Schema.ReadonlyMap(Schema.String, Schema.Int), listed],
+      ["a Set", Schema.ReadonlySet(Schema.String), listed]
+    ] as const
+  )("warns of a key that is made from %s", ([, items, keyOf]) =>
+    Effect.map(orderWarningsOf(items, keyOf), (found) => {
+      assert.lengthOf(found, 1)
+      assert.include(found[0], "the primaryKey of Pay depends on the order of the entries")
+    }))
+
+  it.effect.each(
+    [
+      ["structs, whose fields a client orders", Schema.Struct({ x: Schema.Int, y: Schema.Int }), JSON.stringify],
+      ["an array", Schema.Array(Schema.String), JSON.stringify],
+      ["sorted entries", Counts, ({ items }: Payload) => JSON.stringify(Object.keys(items).toSorted())],
+      ["a field beside a record", Counts, ({ order }: Payload) => `order ${order}`],
+      ["a counter", Counts, () => `call ${calls++}`]
+    ] as const
+  )(
+    "warns of nothing for a key that is made from %s",
+    ([, items, keyOf]) => Effect.map(orderWarningsOf(items, keyOf), (found) => assert.deepStrictEqual(found, []))
+  )
+})
+
 describe("older clients without an idempotency key", () => {
   const keyWarningsOf = Effect.fn(
     function*(machine: Release, previous?: Release, allowMissingKeys: Array<string> = []) {
