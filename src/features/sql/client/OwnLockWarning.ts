@@ -6,6 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Access } from "./Access.ts"
 
+type Sent = ReturnType<Access["run"]>
+
 const idleMs = 2000
 
 const warning = (name: string): string =>
@@ -14,19 +16,31 @@ const warning = (name: string): string =>
   "Otherwise the write waits for transactionIdleMs (--transaction-idle-ms)"
 
 /**
+ * The unanswered writes of this program that don't have the lock. All clients share them, because a
+ * helper may write with a client of its own.
+ */
+const waiting = new Set<{ readonly name: string }>()
+
+/** Counts the `Lock` subscriptions of all clients. Without one, most writes need no tracking. */
+let locks = 0
+
+/**
  * Wraps `access`, so that it logs the warning at most once. The wrapper detects the lock by an open
  * `Lock` subscription, which only a transaction from `begin` makes.
  */
 export const add = (access: Access, name: string): Access => {
   let hasWarned = false
-  let locks = 0
-  /** Counts the finished requests of the transaction that has the lock. */
-  let ended = 0
-  const running = { owner: 0, others: 0 }
+  /** Counts the requests of the transaction that has the lock. */
+  const owner = { running: 0, ended: 0 }
   const observe = Effect.gen(function*() {
-    for (let before = ended; !hasWarned; before = ended) {
+    while (!hasWarned) {
+      const { ended } = owner
+      // Count only a write that waits all the time. A brief one may be for a database of the same
+      // name in another cluster.
+      const writes = [...waiting].filter((write) => write.name === name)
       yield* Effect.sleep(idleMs)
-      if (hasWarned || ended !== before || running.owner > 0 || running.others === 0) continue
+      const isIdle = owner.ended === ended && owner.running === 0
+      if (hasWarned || !isIdle || !writes.some((write) => waiting.has(write))) continue
       hasWarned = true
       yield* Effect.logWarning(warning(name))
     }
@@ -35,19 +49,28 @@ export const add = (access: Access, name: string): Access => {
     Effect.acquireRelease(Effect.sync(() => locks++), () => Effect.sync(() => locks--)),
     Effect.forkScoped(observe)
   )
+  const asOwner = (send: () => Sent): Sent =>
+    Effect.suspend(() => {
+      owner.running++
+      return Effect.ensuring(
+        send(),
+        Effect.sync(() => {
+          owner.running--
+          owner.ended++
+        })
+      )
+    })
+  const asOther = (send: () => Sent): Sent =>
+    Effect.suspend(() => {
+      const write = { name }
+      waiting.add(write)
+      return Effect.ensuring(send(), Effect.sync(() => waiting.delete(write)))
+    })
   return {
     ...access,
     run: (run, way, store) => {
-      if (hasWarned || (locks === 0 && way !== "waiter")) return access.run(run, way, store)
-      const sender = way === "holder" ? "owner" : "others"
-      const end = Effect.sync(() => {
-        running[sender]--
-        if (sender === "owner") ended++
-      })
-      return Effect.suspend(() => {
-        running[sender]++
-        return Effect.ensuring(access.run(run, way, store), end)
-      })
+      if (locks === 0 && way !== "waiter") return access.run(run, way, store)
+      return (way === "holder" ? asOwner : asOther)(() => access.run(run, way, store))
     },
     subscribe: (subscription, options) => {
       const messages = access.subscribe(subscription, options)
