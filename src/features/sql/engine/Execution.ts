@@ -50,7 +50,7 @@ export abstract class Execution {
    * A hook for subclasses, which apply their own checks to a statement and call `perform` to run
    * it.
    */
-  protected abstract step(prepared: Prepared, perform: () => StatementResult): StatementResult
+  protected abstract step(prepared: Prepared, perform: () => StatementResult, statement: Statement): StatementResult
 
   /**
    * Converts an error to the failure of the statement at `position`. Throws the error again if the
@@ -93,7 +93,7 @@ export abstract class Execution {
   #recorded(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
     const perform = (): StatementResult => this.#perform(prepared, statement, budget)
     const step = (): StatementResult =>
-      this.step(prepared, () => this.#recorder?.follow(prepared, perform) ?? perform())
+      this.step(prepared, () => this.#recorder?.follow(prepared, perform) ?? perform(), statement)
     if (changingSchema.has(prepared.keyword)) return this.#recorder?.changeSchema(prepared, step) ?? step()
     if (changingRows.has(prepared.keyword)) this.#recorder?.beforeChange(prepared)
     return step()

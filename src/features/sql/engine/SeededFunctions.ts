@@ -97,7 +97,8 @@ export class SeededFunctions {
   }
 
   #time(name: string, at: number, values: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
-    const given = values.map((value, i) => (i > at ? this.#replace?.(wordOf(value)) : undefined) ?? value)
+    const replace = this.#replace
+    const given = replace ? values.map((value, i) => (i > at ? replace(wordOf(value)) : undefined) ?? value) : values
     const word = given.length === at ? "now" : wordOf(given[at])
     const isNow = clockArguments.has(word)
     for (const modifier of given.slice(at + 1).map(wordOf)) {

@@ -7,7 +7,7 @@ import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failu
 import { checkClock, type SeededFunctions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
-import { asModifier, findDifference, isNewError } from "./OlderSqlite.ts"
+import { asModifier, compare, isNewError } from "./OlderSqlite.ts"
 import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"
 
 export class CommandExecution extends Execution {
@@ -28,6 +28,8 @@ export class CommandExecution extends Execution {
   uncompiled: string | undefined
   /** Says how this server's SQLite has treated a statement differently than an older one. */
   difference: string | undefined
+  /** See `Comparison.computesFormat`. */
+  computesFormat = false
 
   constructor(connection: Connection, functions: SeededFunctions, recorder: ChangeRecorder, isInMemory: boolean) {
     super(connection, recorder)
@@ -56,6 +58,12 @@ export class CommandExecution extends Execution {
     }
   }
 
+  #compare(prepared: Prepared, statement: Statement): void {
+    const { computesFormat, difference } = compare(this.connection, prepared, statement)
+    this.difference ??= difference
+    this.computesFormat ||= computesFormat
+  }
+
   #checkRows(prepared: Prepared): void {
     checkClock(this.connection, prepared, this.#functions.clockReaders)
     if (!changingRows.has(prepared.keyword)) return
@@ -63,7 +71,7 @@ export class CommandExecution extends Execution {
     this.#hasVirtualWrites ||= writesVirtualTable(this.connection, prepared)
   }
 
-  protected override step(prepared: Prepared, perform: () => StatementResult): StatementResult {
+  protected override step(prepared: Prepared, perform: () => StatementResult, statement: Statement): StatementResult {
     const { connection } = this
     if (prepared.keyword === "explain") {
       throw new Refusal("Refused", "explain is possible only outside of a transaction")
@@ -72,7 +80,7 @@ export class CommandExecution extends Execution {
     if (isDefinition) checkDefinition(prepared)
     else if (prepared.mentionsOwn) checkReads(connection, prepared)
     this.mayChangeSchema ||= isDefinition || prepared.changesStatistics || configuresIndex(connection, prepared)
-    if (this.#isFromOlderSqlite) this.difference ??= findDifference(connection, prepared)
+    if (this.#isFromOlderSqlite) this.#compare(prepared, statement)
     if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
     let result: StatementResult
     // SQLite may compile the definition again while it runs. `checkSchema` refuses its defaults.

@@ -3,33 +3,70 @@
  * have been written with an older version, and must still give the data that it gave then.
  */
 import type { Connection, Prepared } from "../engine/Connection.ts"
-import { orUndefined } from "../model/Messages.ts"
-import { withoutComments } from "../model/SqlText.ts"
+import { orUndefined, type Statement } from "../model/Messages.ts"
+import { inQuotes, withoutComments } from "../model/SqlText.ts"
 
 /** Returns true if a version, such as 3053004, is from before these changes. */
 export const isOlder = (version: number): boolean => version < 3_054_000
 
+const weekday = /^weekday [ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)[ \t-\r]*$/
+
 /** Returns a modifier of a date that SQLite 3.54 treats as older versions treat `modifier`. */
 export const asModifier = (modifier: string): string | undefined => {
-  const day = /^weekday [ \t-\r]*-(.+)/s.exec(modifier)?.[1]
-  if (day !== undefined && Number(day) === 0) return `weekday +${day}`
-  return day !== undefined || modifier.startsWith("end of ") ? "unknown" : undefined
+  if (modifier.startsWith("end of ")) return "unknown"
+  if (!modifier.startsWith("weekday ") || !modifier.includes("-")) return undefined
+  // SQLite 3.54 goes back in time if there is a minus anywhere, as in -0 or 20e-1.
+  const day = Number(weekday.exec(modifier)?.[1])
+  return day >= 0 ? `weekday ${day}` : "unknown"
 }
 
 /** Returns true for the errors of statements that older versions have run. */
 export const isNewError = (message: string): boolean =>
   /^cannot \w+(?: \w+)? rowid alias|^unsafe use of sqlite_log/.test(message)
 
-/** Older versions end the text at `%j`. This finds only a format that is written in the call. */
-const jsonFormat = /\b(?:format|printf)\s*\(\s*'(?:[^'%]|''|%[^a-z%']*l{0,2}[a-ikm-z%])*%[^a-z%']*l{0,2}j/i
+/** Older versions end the text at `%j`. */
+const hasJson = (format = ""): boolean =>
+  format.matchAll(/%[^a-z%]*l{0,2}(.?)/gi).some(([, type]) => type?.toLowerCase() === "j")
 
-const hasJsonFormat = (sql: string): boolean => /format|printf/i.test(sql) && jsonFormat.test(withoutComments(sql))
+const callStart = /["`[]?\b(?:format|printf)["`\]]?\s*\(\s*/.source
+const wholeString = /'([^']*(?:''[^']*)*)'\s*[,)]/.source
 
-const callsJsonFormat = (connection: Connection, sql: string): boolean =>
-  hasJsonFormat(sql) || connection.perSchema(
-    "format with %j",
-    () => connection.own("select sql from sqlite_schema").all().some((row) => hasJsonFormat(`${row["sql"]}`))
+/**
+ * Matches a call of `format` or `printf`, with its first argument if that is only a string. It also
+ * matches all other quoted text, so that a search passes over it.
+ */
+const formatCall = new RegExp(`(${callStart})(?:${wholeString})?|${inQuotes}`, "gi")
+
+/** Returns the format of each call, or `undefined` for one that SQLite has to compute. */
+const formatsIn = (sql: string): Array<string | undefined> =>
+  /format|printf/i.test(sql)
+    ? [...withoutComments(sql).matchAll(formatCall)].filter(([, call]) => call !== undefined).map(([, , text]) => text)
+    : []
+
+/** Returns the text of a statement with its values in place of the parameters. */
+const expanded = (connection: Connection, { compiled }: Prepared, statement: Statement): string | undefined =>
+  orUndefined(() =>
+    connection.withValues(compiled, statement, (values) => {
+      // An iterator binds the values without running the statement.
+      const rows = compiled.iterate(...values)
+      try {
+        return compiled.expandedSQL
+      } finally {
+        rows.return?.()
+      }
+    })
   )
+
+/** Returns the formats that a statement may use, with those of views, triggers and defaults. */
+const formatsOf = (connection: Connection, prepared: Prepared, statement: Statement): Array<string | undefined> => {
+  const written = formatsIn(prepared.compiled.sourceSQL)
+  const withValues = written.includes(undefined) ? expanded(connection, prepared, statement) : undefined
+  const ofSchema = connection.perSchema(
+    "formats",
+    () => connection.own("select sql from sqlite_schema").all().flatMap((row) => formatsIn(`${row["sql"]}`))
+  )
+  return [...withValues === undefined ? written : formatsIn(withValues), ...ofSchema]
+}
 
 const addedCheck = /\btable\b(.+?)\badd\s+(?:constraint\b.+?)?\bcheck\s*(\(.*\))/is
 
@@ -42,10 +79,23 @@ const addsCheckOverNull = (connection: Connection, sql: string): boolean => {
   return orUndefined(() => connection.authorized(find)) !== undefined
 }
 
-/** Says how a statement that is about to run would differ, if Titan can't prevent that. */
-export const findDifference = (connection: Connection, { compiled, keyword }: Prepared): string | undefined => {
-  if (callsJsonFormat(connection, compiled.sourceSQL)) return "formats %j as JSON"
-  return keyword === "alter" && addsCheckOverNull(connection, compiled.sourceSQL)
+export interface Comparison {
+  /** Says how the statement would differ, if Titan can't prevent that. */
+  readonly difference: string | undefined
+  /**
+   * True if the statement may compute a format. Titan can't see whether that has a `%j`: a function
+   * that replaced `format` would get its texts from Node, which changes those that aren't UTF-8.
+   */
+  readonly computesFormat: boolean
+}
+
+/** Compares a statement that is about to run with its run on an older version. */
+export const compare = (connection: Connection, prepared: Prepared, statement: Statement): Comparison => {
+  const formats = formatsOf(connection, prepared, statement)
+  const difference = formats.some(hasJson)
+    ? "formats %j as JSON"
+    : prepared.keyword === "alter" && addsCheckOverNull(connection, prepared.compiled.sourceSQL)
     ? "accepts a new check that is null for a row"
     : undefined
+  return { difference, computesFormat: formats.includes(undefined) }
 }

@@ -39,6 +39,8 @@ export interface State extends Head {
    * shrink those.
    */
   readonly bytes: number
+  /** The first entry since this writer's start whose result may differ from an older SQLite's. */
+  readonly doubtfulIndex?: number | undefined
 }
 
 /** The reply of the store to its part of a command. */
@@ -124,6 +126,7 @@ export class Writer {
   #isFrozen: boolean
   #isInMemory = false
   #hasFailedSync = false
+  #doubtfulIndex: number | undefined
 
   constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
     this.#path = path
@@ -193,7 +196,8 @@ export class Writer {
     const bytes = this.#committedBytes()
     return {
       ...this.#head,
-      bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
+      bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes),
+      doubtfulIndex: this.#doubtfulIndex
     }
   }
 
@@ -301,6 +305,7 @@ export class Writer {
     // too old.
     if (execution.uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, execution.uncompiled)
     if (execution.difference !== undefined) throw tooNew(index, execution.difference)
+    if (execution.computesFormat) this.#doubtfulIndex ??= index
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
       ? executed

@@ -2,7 +2,8 @@
 
 const comment = String.raw`--[^\n]*|/\*[^]*?(?:\*/|$)`
 const padding = new RegExp(String.raw`[\s;]+|${comment}`, "y")
-const inQuotes = String.raw`'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^\]]*\]?`
+/** The pattern of a string or a quoted name. */
+export const inQuotes = String.raw`'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^\]]*\]?`
 const quotedOrComment = new RegExp(`${inQuotes}|${comment}`, "g")
 const semicolon = new RegExp(`;|${inQuotes}|${comment}`, "g")
 

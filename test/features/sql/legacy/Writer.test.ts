@@ -1,7 +1,7 @@
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it } from "vitest"
 import type { Statement } from "../../../../src/features/sql/model/Messages.ts"
-import { brief, workOf } from "../engine/work.ts"
+import { brief, type Given, workOf } from "../engine/work.ts"
 import { committedOf } from "./copy.ts"
 import { opened } from "./opened.ts"
 
@@ -66,32 +66,56 @@ describe("the writer", () => {
   })
 
   describe("with a newer SQLite than the leader", () => {
-    const apply = (sql: string, sqlite = 3_053_004): unknown => {
+    const applied = (sql: Given, sqlite: number, first = "select 1") => {
       const copy = opened(`${schema}; insert into t values (null)`)
       const proof = { schema: copy.writer.state().schema, sqlite }
-      return copy.apply([committedOf(2, workOf([sql]), proof)]).map(brief)[0]
+      const [result] = copy.apply([committedOf(2, workOf([first, sql]), proof)]).map(brief)
+      return { result, doubtfulIndex: copy.writer.state().doubtfulIndex }
     }
+    const apply = (sql: Given, sqlite = 3_053_004): unknown => applied(sql, sqlite).result
 
     it.each([
       ["end of month", null, "2024-02-29"],
       ["END OF year", null, "2024-12-31"],
       ["weekday -1", null, "2024-02-05"],
       ["weekday -0", "2024-02-11", "2024-02-04"],
+      ["weekday -1e-400", "2024-02-11", "2024-02-04"],
+      ["weekday 20e-1", "2024-02-13", "2024-02-06"],
+      ["weekday -0x0", null, null],
       ["weekday 1", "2024-02-12", "2024-02-12"]
     ])("computes the leader's date for the modifier %s", (modifier, older, newer) => {
       const sql = `insert into t values (date('2024-02-07', '${modifier}')) returning a`
       expect([apply(sql), apply(sql, 3_054_000)]).toEqual([[[older]], [[newer]]])
     })
 
-    it.each([
+    it.each<Given>([
       "insert into t values (format('%j', 'a'))",
+      "insert into t values (\"format\"('%j', 'a'))",
+      { sql: "insert into t values (? || format(?, ?))", values: ["it's", "%d%j", 1] },
+      { sql: "insert into t values (format(:f, 1))", names: [":f"], values: ["%j"] },
       "insert into t values (PRINTF ( 'it''s %lld, 5%% and %-5J', 1, 'a'))",
       "alter table t add check (a > 0)",
       "alter table t add -- why\n check (a > 0)",
       "alter table main.\"t\" add constraint positive check(a > 0);"
-    ])("stops before it stores another result for %s", (sql) => {
+    ])("stops before it stores another result for %j", (sql) => {
       expect(() => apply(sql)).toThrow("older version of SQLite")
       expect(apply(sql, 3_054_000)).toEqual([])
+    })
+
+    it.each<readonly [Given, string]>([
+      ["insert into t values (format('%0' || 3 || 'd', 7)) returning a", "select 1"],
+      [{ sql: "insert into t values (printf(lower(?), 7)) returning a", values: ["%03D"] }, "select 1"],
+      ["insert into t select * from v returning a", "create view v as select format(lower('%03D'), 7)"]
+    ])("applies %j, and reports its computed format", (sql, first) => {
+      expect(applied(sql, 3_053_004, first)).toEqual({ result: [["007"]], doubtfulIndex: 2 })
+      expect(applied(sql, 3_054_000, first)).toEqual({ result: [["007"]], doubtfulIndex: undefined })
+    })
+
+    it.each<readonly [Given, string]>([
+      [{ sql: "insert into t values (format(?, ?)) returning a", values: ["[%s]", "format('%j')"] }, "[format('%j')]"],
+      ["insert into t values (format('%s', 'printf(a)')) returning a", "printf(a)"]
+    ])("applies %j without a doubt", (sql, text) => {
+      expect(applied(sql, 3_053_004)).toEqual({ result: [[text]], doubtfulIndex: undefined })
     })
 
     it("draws the same random numbers after a new check", () => {

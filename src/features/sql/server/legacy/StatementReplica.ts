@@ -35,6 +35,10 @@ const toStore = (store: ApplyToStore | undefined, { command, ...at }: Committed)
     (refusal) => ({ isDone: refusal === undefined, reply: refusal ?? new Uint8Array() })
   )
 
+const computedFormat = "a statement that an older SQLite has accepted may compute the format for format() or printf(). "
+  + "If that format can contain %j, this server stores another text: start it from a backup with its previous Titan "
+  + "and Node, and see docs/features/sql.md#upgrade-node. Otherwise nothing is wrong"
+
 export class StatementReplica implements ReplicaKind {
   readonly _tag = "Statements"
   readonly #parts: Parts
@@ -284,6 +288,10 @@ export class StatementReplica implements ReplicaKind {
       })
       this.#idle.closeUnsafe()
       const { replies, state } = yield* this.#persist(attempt)
+      if (state.doubtfulIndex !== this.state.doubtfulIndex && state.doubtfulIndex !== undefined) {
+        const place = { path: this.#files.path, index: state.doubtfulIndex }
+        yield* Effect.annotateLogs(Effect.logWarning(computedFormat), place)
+      }
       const { index, term } = commands.at(-1) ?? this.position
       this.position = { index, term }
       this.state = state

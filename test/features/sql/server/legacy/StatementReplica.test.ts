@@ -5,6 +5,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
+import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
@@ -175,6 +176,21 @@ describe("after a restart", () => {
       yield* ofNewCluster.open
       assert.throws(() => rowsIn(path), /no such table/)
     }))
+
+  it.effect("a format that an older SQLite may have computed gets one warning", () => {
+    const lines: Array<string> = []
+    const padded = (index: number) => command(index, `insert into t (n) values (format('%' || 'd', ${index}))`)
+    return Effect.gen(function*() {
+      const path = yield* newPath
+      const replica = yield* start(path)
+      yield* replica.apply(logOf(2))
+      assert.isEmpty(lines)
+      yield* Effect.andThen(replica.apply([padded(3)]), replica.apply([padded(4)]))
+      assert.lengthOf(lines, 1)
+      assert.include(lines[0], "If that format can contain %j")
+      assert.strictEqual(rowsIn(path), "234")
+    }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])))
+  })
 
   it.effect("a file that Titan has not written stops the server, and stays", () =>
     Effect.gen(function*() {
