@@ -16,8 +16,7 @@ import type { Machine, Reducer } from "../../services/StateMachine.ts"
 import { attempted } from "../history/Replay.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
-import { withoutKeys } from "../versions/AddedKeys.ts"
-import type { DrawCommand } from "../versions/SampleCommands.ts"
+import { type DrawCommand, withoutKeys } from "../versions/AddedKeys.ts"
 import type { Previous } from "./DeploymentWorkload.ts"
 import { dependingOnOrder } from "./KeyOrder.ts"
 
@@ -61,8 +60,9 @@ const problems = {
     + "Correct initial, or the schema",
   largeInitial: "is larger than 1 MiB, so the log can't hold it, and servers may begin with different states. "
     + "Add the data by commands",
-  keyOrder: "depends on the order of the entries in a record, Map or Set, so a repetition with another order runs "
-    + "again. Make the key from an id that the caller chooses, or sort the entries",
+  keyOrder: "depends on the order of the payload's fields or entries, so a repetition with another order can run "
+    + "again. Join named fields, such as the user and an order id, and sort any entries. If the machine is deployed, "
+    + "see docs/change-machines.md#idempotency-keys first",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
     + "so the servers can run out of memory. Remove it from shrinks"
 }

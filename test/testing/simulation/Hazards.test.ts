@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
+import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { vi } from "vitest"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
@@ -106,46 +107,57 @@ it.effect("warns of nothing in a healthy machine or plain object, and restores M
     assert.strictEqual(Math.pow, pow)
   }))
 
-describe("a primaryKey and the order of entries", () => {
-  type Payload = { order: string; items: Iterable<unknown> }
-
-  const orderWarningsOf = Effect.fn(function*(items: Schema.Top, keyOf: (payload: Payload) => string) {
+describe("a primaryKey and the order of fields and entries", () => {
+  const orderWarningsOf = Effect.fn(function*(schema: Schema.Top, items: unknown, keyOf: (payload: never) => string) {
     const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
     yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
-    const machine = release({ commands: [unkeyed("Tip"), keyed("Pay", { items }, keyOf as never)] })
-    const command = () => ({ _tag: "Tip", order: "a", cents: 1 })
+    const machine = release({ commands: [keyed("Pay", { items: schema }, keyOf as never)] })
+    const command = () => ({ _tag: "Pay", order: "a", cents: 1, items })
     yield* Simulation.check(machine, { command }, { seeds: 1, size: 1, faultyMs: 100 })
     return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
   }, Effect.scoped)
 
   const Counts = Schema.Record(Schema.String, Schema.Int)
-  const listed = ({ items }: Payload) => JSON.stringify([...items])
+  const Names = Schema.ReadonlySet(Schema.String)
+  class Cart extends Schema.Class<Cart>("Cart")({ counts: Counts, at: Schema.Date }) {}
+  const counts = { a: 1, b: 2 }
+  const at = new Date(5)
+  const json = ({ items }: { items: unknown }) => JSON.stringify(items)
+  const listed = ({ items }: { items: Iterable<unknown> }) => JSON.stringify([...items])
+  const sorted = ({ items }: { items: Set<string> }) => [...items].toSorted((a, b) => a.localeCompare(b)).join()
   let calls = 0
 
   it.effect.each(
     [
-      ["a record", Counts, JSON.stringify],
-      ["a record in a list", Schema.Array(Schema.Struct({ counts: Counts })), JSON.stringify],
-      ["a Map", Schema.ReadonlyMap(Schema.String, Schema.Int), listed],
-      ["a Set", Schema.ReadonlySet(Schema.String), listed]
+      ["the whole payload", Schema.Date, at, JSON.stringify],
+      ["a struct", Schema.Struct({ a: Schema.Int, b: Schema.Int }), counts, json],
+      ["a record in a list", Schema.Array(Counts), [counts], json],
+      ["a record in a class", Cart, new Cart({ counts, at }), json],
+      ["a record in an Option", Schema.Option(Counts), Option.some(counts), json],
+      ["a Map", Schema.ReadonlyMap(Schema.String, Schema.Int), new Map(Object.entries(counts)), listed],
+      ["a Set", Names, new Set("ab"), listed]
     ] as const
-  )("warns of a key that is made from %s", ([, items, keyOf]) =>
-    Effect.map(orderWarningsOf(items, keyOf), (found) => {
-      assert.lengthOf(found, 1)
-      assert.include(found[0], "the primaryKey of Pay depends on the order of the entries")
-    }))
+  )(
+    "warns of a key that is made from %s",
+    ([, schema, items, keyOf]) =>
+      Effect.map(orderWarningsOf(schema, items, keyOf), (found) => {
+        assert.lengthOf(found, 1)
+        assert.include(found[0], "the primaryKey of Pay depends on the order of the payload's fields or entries")
+      })
+  )
 
   it.effect.each(
     [
-      ["structs, whose fields a client orders", Schema.Struct({ x: Schema.Int, y: Schema.Int }), JSON.stringify],
-      ["an array", Schema.Array(Schema.String), JSON.stringify],
-      ["sorted entries", Counts, ({ items }: Payload) => JSON.stringify(Object.keys(items).toSorted())],
-      ["a field beside a record", Counts, ({ order }: Payload) => `order ${order}`],
-      ["a counter", Counts, () => `call ${calls++}`]
+      ["the fields of a class", Cart, new Cart({ counts: {}, at }), json],
+      ["an array", Schema.Array(Schema.String), ["a", "b"], json],
+      ["sorted entries", Names, new Set("ab"), sorted],
+      ["a field beside a record", Counts, counts, ({ order }: { order: string }) => order],
+      ["a counter", Counts, counts, () => `call ${calls++}`]
     ] as const
   )(
     "warns of nothing for a key that is made from %s",
-    ([, items, keyOf]) => Effect.map(orderWarningsOf(items, keyOf), (found) => assert.deepStrictEqual(found, []))
+    ([, schema, items, keyOf]) =>
+      Effect.map(orderWarningsOf(schema, items, keyOf), (found) => assert.deepStrictEqual(found, []))
   )
 })
 

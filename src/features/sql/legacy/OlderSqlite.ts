@@ -26,27 +26,38 @@ export const isNewError = (message: string): boolean =>
 
 /** Older versions end the text at `%j`. */
 const hasJson = (format = ""): boolean =>
-  format.matchAll(/%[^a-z%]*l{0,2}(.?)/gi).some(([, type]) => type?.toLowerCase() === "j")
+  format.matchAll(/%[-+ #!,\d.*]*l{0,2}(.?)/g).some(([, type]) => type === "j" || type === "J")
 
 const callStart = /["`[]?\b(?:format|printf)["`\]]?\s*\(\s*/.source
-const wholeString = /'([^']*(?:''[^']*)*)'\s*[,)]/.source
+const leadingString = /'(?<text>[^']*(?:''[^']*)*)'(?<end>\s*[,)])?/.source
+
+/** A table may have the name of the function, and its columns then look like arguments. */
+const tableName = /\b(?:table|exists|into|references)\s+["`[]?format\b["`\]]?/.source
 
 /**
- * Matches a call of `format` or `printf`, with its first argument if that is only a string. It also
+ * Matches a call of `format` or `printf`, with the string that begins its first argument. It also
  * matches all other quoted text, so that a search passes over it.
  */
-const formatCall = new RegExp(`(${callStart})(?:${wholeString})?|${inQuotes}`, "gi")
+const formatCall = new RegExp(`${tableName}|(?<call>${callStart})(?:${leadingString})?|${inQuotes}`, "gi")
 
-/** Returns the format of each call, or `undefined` for one that SQLite has to compute. */
-const formatsIn = (sql: string): Array<string | undefined> =>
-  /format|printf/i.test(sql)
-    ? [...withoutComments(sql).matchAll(formatCall)].filter(([, call]) => call !== undefined).map(([, , text]) => text)
-    : []
+/** Returns the written formats of all calls. `undefined` stands for one that SQLite computes. */
+const formatsIn = (sql: string): Array<string | undefined> => {
+  if (!/format|printf/i.test(sql)) return []
+  // The search throws if a format has millions of quotes.
+  const matches = orUndefined(() => [...withoutComments(sql).matchAll(formatCall)])
+  return matches?.flatMap(({ groups: { call, end, text } = {} }) =>
+    call === undefined ? [] : end === undefined ? [text, undefined] : [text]
+  ) ?? [undefined]
+}
 
-/** Returns the text of a statement with its values in place of the parameters. */
-const expanded = (connection: Connection, { compiled }: Prepared, statement: Statement): string | undefined =>
-  orUndefined(() =>
-    connection.withValues(compiled, statement, (values) => {
+/**
+ * Returns the text of a statement with its strings in place of the parameters. Other values become
+ * `null`, because a negative number after a minus would look like a comment.
+ */
+const expanded = (connection: Connection, { compiled }: Prepared, statement: Statement): string | undefined => {
+  const strings = { ...statement, values: statement.values.map((one) => typeof one === "string" ? one : null) }
+  return orUndefined(() =>
+    connection.withValues(compiled, strings, (values) => {
       // An iterator binds the values without running the statement.
       const rows = compiled.iterate(...values)
       try {
@@ -56,6 +67,7 @@ const expanded = (connection: Connection, { compiled }: Prepared, statement: Sta
       }
     })
   )
+}
 
 /** Returns the formats that a statement may use, with those of views, triggers and defaults. */
 const formatsOf = (connection: Connection, prepared: Prepared, statement: Statement): Array<string | undefined> => {

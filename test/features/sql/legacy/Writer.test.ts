@@ -92,6 +92,8 @@ describe("the writer", () => {
       "insert into t values (format('%j', 'a'))",
       "insert into t values (\"format\"('%j', 'a'))",
       { sql: "insert into t values (? || format(?, ?))", values: ["it's", "%d%j", 1] },
+      "insert into t values (format('%j: ' || 'tail', 'a'))",
+      { sql: "insert into t values (1-? || format(?, 1))", values: [-1, "%j"] },
       { sql: "insert into t values (format(:f, 1))", names: [":f"], values: ["%j"] },
       "insert into t values (PRINTF ( 'it''s %lld, 5%% and %-5J', 1, 'a'))",
       "alter table t add check (a > 0)",
@@ -113,9 +115,15 @@ describe("the writer", () => {
 
     it.each<readonly [Given, string]>([
       [{ sql: "insert into t values (format(?, ?)) returning a", values: ["[%s]", "format('%j')"] }, "[format('%j')]"],
+      [{ sql: "insert into t values (format(?, 1)) returning a", values: ["%d% (June)"] }, "1"],
       ["insert into t values (format('%s', 'printf(a)')) returning a", "printf(a)"]
     ])("applies %j without a doubt", (sql, text) => {
       expect(applied(sql, 3_053_004)).toEqual({ result: [[text]], doubtfulIndex: undefined })
+    })
+
+    it("takes a table named format for no call", () => {
+      expect(applied("insert into \"Format\" (a) values (1) returning a", 3_053_004, "create table format (a)"))
+        .toEqual({ result: [[1]], doubtfulIndex: undefined })
     })
 
     it("draws the same random numbers after a new check", () => {

@@ -35,9 +35,10 @@ const toStore = (store: ApplyToStore | undefined, { command, ...at }: Committed)
     (refusal) => ({ isDone: refusal === undefined, reply: refusal ?? new Uint8Array() })
   )
 
-const computedFormat = "a statement that an older SQLite has accepted may compute the format for format() or printf(). "
-  + "If that format can contain %j, this server stores another text: start it from a backup with its previous Titan "
-  + "and Node, and see docs/features/sql.md#upgrade-node. Otherwise nothing is wrong"
+const computedFormat =
+  "a statement of the log may compute the format for format() or printf(). That is harmless unless the format can "
+  + "contain %j, for which this SQLite gives another text than the older one that has accepted the statement. If it "
+  + "can, restore a backup with your previous Titan and Node, and see docs/features/sql.md#upgrade-node"
 
 export class StatementReplica implements ReplicaKind {
   readonly _tag = "Statements"

@@ -187,7 +187,7 @@ describe("after a restart", () => {
       assert.isEmpty(lines)
       yield* Effect.andThen(replica.apply([padded(3)]), replica.apply([padded(4)]))
       assert.lengthOf(lines, 1)
-      assert.include(lines[0], "If that format can contain %j")
+      assert.include(lines[0], "unless the format can contain %j")
       assert.strictEqual(rowsIn(path), "234")
     }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])))
   })
