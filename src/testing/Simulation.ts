@@ -490,14 +490,16 @@ export const check = <
       const { failure } = hunted
       if (failure !== undefined) {
         const replay = replayOf({ firstSeed: seed, seeds: 1, keep: failure.keep })
-        const message = `${format(failure, { replay })}\n${writePicture(failure, { replay, ...file })}`
+        // A `primaryKey` that always throws looks like a cluster that doesn't answer.
+        const hints = hazards.checkKeys(workload.command).map((problem) => `Possible cause: ${problem}`)
+        const message = [format(failure, { replay }), ...hints, writePicture(failure, { replay, ...file })].join("\n")
         return yield* new SimulationFailed({ seed, property: failure.property, keep: failure.keep, message })
       }
       // Yield between runs, so that a test that times out can be interrupted.
       yield* Effect.yieldNow
     }
     if (seeds > 0) untested.warn()
-    hazards.checkKeyOrder(workload.command)
+    hazards.checkKeys(workload.command)
     hazards.checkOlderClients(workload.command, deployed, allowMissingKeys)
     hazards.warn()
     if (picture !== undefined && seeds > 0) {

@@ -2,6 +2,7 @@
 import * as PrimaryKey from "effect/PrimaryKey"
 import { propertiesOf } from "../../support/Properties.ts"
 import { keepSecondsMax } from "../machine/encoding/KeyEntries.ts"
+import { describe } from "../machine/encoding/Reply.ts"
 import type { KeyRule } from "../machine/keys/KeyedCommands.ts"
 import * as Durations from "../options/Durations.ts"
 import { type AnyRequest, hasKey, type Procedure } from "./Procedures.ts"
@@ -58,7 +59,12 @@ export const ruleOf = ({ commands, dropKeys = [], keepKeys: keep, sharedKeys = {
   const keyOf = ({ _tag, ...payload }: AnyRequest): string | undefined => {
     const method = methods.get(_tag)
     if (method === undefined) return undefined
-    const key = method.call(payload)
+    let key: unknown
+    try {
+      key = method.call(payload)
+    } catch (cause) {
+      throw new Error(`primaryKey of ${_tag} throws ${describe(cause)}`, { cause })
+    }
     // Refuse a missing or empty key. All such calls would share it, and only the first would run.
     if (typeof key !== "string" || key === "") {
       throw new Error(`primaryKey of ${_tag} must return text that is not empty`)

@@ -18,7 +18,7 @@ import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.
 import { lineOf } from "../Values.ts"
 import { type DrawCommand, withoutKeys } from "../versions/AddedKeys.ts"
 import type { Previous } from "./DeploymentWorkload.ts"
-import { dependingOnOrder } from "./KeyOrder.ts"
+import * as KeyFunctions from "./KeyFunctions.ts"
 
 /**
  * The `Math` functions whose last digit depends on the JavaScript engine. Servers that use them in
@@ -60,9 +60,6 @@ const problems = {
     + "Correct initial, or the schema",
   largeInitial: "is larger than 1 MiB, so the log can't hold it, and servers may begin with different states. "
     + "Add the data by commands",
-  keyOrder: "depends on the order of the payload's fields or entries, so a repetition with another order can run "
-    + "again. Join named fields, such as the user and an order id, and sort any entries. If the machine is deployed, "
-    + "see docs/change-machines.md#idempotency-keys first",
   shrinks: "adds to the state, but shrinks marks it. The leader accepts it even when memory is full, "
     + "so the servers can run out of memory. Remove it from shrinks"
 }
@@ -192,11 +189,11 @@ export class Hazards<S, C, R, Q, A> {
     )
   }
 
-  /** Looks for a `primaryKey` that gives equal payloads different keys. */
-  checkKeyOrder(command: DrawCommand): void {
-    for (const tag of this.#chain ? dependingOnOrder(Arr.lastNonEmpty(this.#chain), command) : []) {
-      this.#note(`order of ${tag}`, () => `the primaryKey of ${tag} ${problems.keyOrder}`)
-    }
+  /** Looks for mistakes in the `primaryKey` functions, and returns them. */
+  checkKeys(command: DrawCommand): ReadonlyArray<string> {
+    const found = this.#chain ? KeyFunctions.problemsOf(Arr.lastNonEmpty(this.#chain), command) : []
+    for (const problem of found) this.#note(problem, () => problem)
+    return found
   }
 
   /**

@@ -107,15 +107,18 @@ it.effect("warns of nothing in a healthy machine or plain object, and restores M
     assert.strictEqual(Math.pow, pow)
   }))
 
-describe("a primaryKey and the order of fields and entries", () => {
-  const orderWarningsOf = Effect.fn(function*(schema: Schema.Top, items: unknown, keyOf: (payload: never) => string) {
-    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
-    yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
-    const machine = release({ commands: [keyed("Pay", { items: schema }, keyOf as never)] })
-    const command = () => ({ _tag: "Pay", order: "a", cents: 1, items })
-    yield* Simulation.check(machine, { command }, { seeds: 1, size: 1, faultyMs: 100 })
-    return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
-  }, Effect.scoped)
+describe("a primaryKey", () => {
+  const functionWarningsOf = Effect.fn(
+    function*(schema: Schema.Top, items: unknown, keyOf: (payload: never) => string) {
+      const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
+      yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
+      const machine = release({ commands: [keyed("Pay", { items: schema }, keyOf as never)] })
+      const command = () => ({ _tag: "Pay", order: "a", cents: 1, items })
+      yield* Simulation.check(machine, { command }, { seeds: 1, size: 1, faultyMs: 100 })
+      return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
+    },
+    Effect.scoped
+  )
 
   const Counts = Schema.Record(Schema.String, Schema.Int)
   const Names = Schema.ReadonlySet(Schema.String)
@@ -140,7 +143,7 @@ describe("a primaryKey and the order of fields and entries", () => {
   )(
     "warns of a key that is made from %s",
     ([, schema, items, keyOf]) =>
-      Effect.map(orderWarningsOf(schema, items, keyOf), (found) => {
+      Effect.map(functionWarningsOf(schema, items, keyOf), (found) => {
         assert.lengthOf(found, 1)
         assert.include(found[0], "the primaryKey of Pay depends on the order of the payload's fields or entries")
       })
@@ -148,16 +151,32 @@ describe("a primaryKey and the order of fields and entries", () => {
 
   it.effect.each(
     [
+      ["a random id", () => crypto.randomUUID()],
+      ["the date", () => new Date().toDateString()],
+      ["a counter", () => `call ${calls++}`]
+    ] as const
+  )("warns of a key that is %s", ([, keyOf]) =>
+    Effect.map(functionWarningsOf(Schema.Int, 1, keyOf), (found) => {
+      assert.lengthOf(found, 1)
+      assert.include(found[0], "the primaryKey of Pay depends on a clock, random numbers or a counter")
+    }))
+
+  it.effect("that always throws is named in the failure", () =>
+    Effect.map(Effect.flip(functionWarningsOf(Schema.BigInt, 1n, json)), ({ message }) => {
+      assert.match(message, /Possible cause: no call of Pay has a key: .*primaryKey of Pay throws TypeError: .*BigInt/)
+    }))
+
+  it.effect.each(
+    [
       ["the fields of a class", Cart, new Cart({ counts: {}, at }), json],
       ["an array", Schema.Array(Schema.String), ["a", "b"], json],
       ["sorted entries", Names, new Set("ab"), sorted],
-      ["a field beside a record", Counts, counts, ({ order }: { order: string }) => order],
-      ["a counter", Counts, counts, () => `call ${calls++}`]
+      ["a field beside a record", Counts, counts, ({ order }: { order: string }) => order]
     ] as const
   )(
     "warns of nothing for a key that is made from %s",
     ([, schema, items, keyOf]) =>
-      Effect.map(orderWarningsOf(schema, items, keyOf), (found) => assert.deepStrictEqual(found, []))
+      Effect.map(functionWarningsOf(schema, items, keyOf), (found) => assert.deepStrictEqual(found, []))
   )
 })
 

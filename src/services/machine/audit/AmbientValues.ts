@@ -3,7 +3,7 @@
  * such as another server would see. This module replaces the globals during one synchronous call,
  * which is too invasive for ordinary commands. So the module is used in only three cases: in tests,
  * when a starting server finds a command that it can't read, and when a `primaryKey` function is
- * tried on a sample command.
+ * tried once.
  */
 
 /** Simulates another server, whose clock and random numbers differ from the real ones. */
