@@ -161,7 +161,7 @@ describe("a primaryKey", () => {
       assert.include(found[0], "the primaryKey of Pay depends on a clock, random numbers or a counter")
     }))
 
-  it.effect("that always throws is named in the failure", () =>
+  it.effect("is named in the failure if it always throws", () =>
     Effect.map(Effect.flip(functionWarningsOf(Schema.BigInt, 1n, json)), ({ message }) => {
       assert.match(message, /Possible cause: no call of Pay has a key: .*primaryKey of Pay throws TypeError: .*BigInt/)
     }))
