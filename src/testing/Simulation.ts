@@ -469,6 +469,7 @@ export const check = <
     const workload = DerivedRequests.complete(machine, given) as WorkloadOptions<C, R, Q, A, S>
     const untested = new UntestedCommands(machine)
     const hazards = new Hazards(machine)
+    const checkKeys = (): ReadonlyArray<string> => hazards.checkKeys(workload.command, given?.command === undefined)
     const made = workloadOf(hazards.watched, untested.observing(workload))
     const deployed = previous === undefined
       ? undefined
@@ -491,7 +492,7 @@ export const check = <
       if (failure !== undefined) {
         const replay = replayOf({ firstSeed: seed, seeds: 1, keep: failure.keep })
         // A `primaryKey` that always throws looks like a cluster that doesn't answer.
-        const hints = hazards.checkKeys(workload.command).map((problem) => `Possible cause: ${problem}`)
+        const hints = checkKeys().map((problem) => `Possible cause: ${problem}`)
         const message = [format(failure, { replay }), ...hints, writePicture(failure, { replay, ...file })].join("\n")
         return yield* new SimulationFailed({ seed, property: failure.property, keep: failure.keep, message })
       }
@@ -499,7 +500,7 @@ export const check = <
       yield* Effect.yieldNow
     }
     if (seeds > 0) untested.warn()
-    hazards.checkKeys(workload.command)
+    checkKeys()
     hazards.checkOlderClients(workload.command, deployed, allowMissingKeys)
     hazards.warn()
     if (picture !== undefined && seeds > 0) {

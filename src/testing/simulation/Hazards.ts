@@ -190,8 +190,8 @@ export class Hazards<S, C, R, Q, A> {
   }
 
   /** Looks for mistakes in the `primaryKey` functions, and returns them. */
-  checkKeys(command: DrawCommand): ReadonlyArray<string> {
-    const found = this.#chain ? KeyFunctions.problemsOf(Arr.lastNonEmpty(this.#chain), command) : []
+  checkKeys(command: DrawCommand, isDerived: boolean): ReadonlyArray<string> {
+    const found = this.#chain ? KeyFunctions.problemsOf(Arr.lastNonEmpty(this.#chain), command, isDerived) : []
     for (const problem of found) this.#note(problem, () => problem)
     return found
   }

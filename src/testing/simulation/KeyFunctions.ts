@@ -13,12 +13,16 @@ import type { DrawCommand } from "../versions/AddedKeys.ts"
 
 const commandsToDraw = 300
 
+/** Limits the copy of a command, because a value such as a `Chunk` refers to itself. */
+const depthMax = 8
+
 /**
  * Copies a value, with its fields and entries reversed if `isReversed`. Arrays keep their order,
  * which has a meaning. So do the fields of a class, whose constructor orders them.
  */
-const copyOf = (value: unknown, isReversed: boolean): unknown => {
-  const copy = (item: unknown): unknown => copyOf(item, isReversed)
+const copyOf = (value: unknown, isReversed: boolean, depth: number): unknown => {
+  if (depth === 0) return value
+  const copy = (item: unknown): unknown => copyOf(item, isReversed, depth - 1)
   const ordered = <A>(items: Array<A>): Array<A> => isReversed ? items.toReversed() : items
   if (Array.isArray(value)) return value.map(copy)
   if (value instanceof Set) return new Set(ordered([...value].map(copy)))
@@ -36,10 +40,11 @@ const dependsOnOrder = (tag: string): string =>
   + `order can run again. ${keyAdvice}`
 
 /**
- * Returns at most one problem for each procedure. Tries only the test's own commands, because
- * random ones have values such as `NaN`, whose order even a `primaryKey` that sorts them keeps.
+ * Returns at most one problem for each procedure. If the commands are derived from the schema, only
+ * their outer fields are reversed. Their entries have values such as `NaN`, whose order even a
+ * `primaryKey` that sorts them keeps.
  */
-export const problemsOf = ({ schemas }: Contract, draw: DrawCommand): Array<string> => {
+export const problemsOf = ({ schemas }: Contract, draw: DrawCommand, isDerived: boolean): Array<string> => {
   const keyOf = schemas[rule]?.keyOf
   if (keyOf === undefined) return []
   const draws = new Draws(1)
@@ -47,16 +52,20 @@ export const problemsOf = ({ schemas }: Contract, draw: DrawCommand): Array<stri
   const errors = new Map<string, string>()
   const withKey = new Set<string>()
   const keyFor = (command: unknown): unknown => Reflect.apply(keyOf, undefined, [command])
+  const keyOfCopy = (command: unknown, isReversed: boolean): unknown =>
+    keyFor(copyOf(command, isReversed, isDerived ? 1 : depthMax))
   const inspect = (command: unknown, tag: string): void => {
     if (keyFor(command) === undefined) return
     withKey.add(tag)
     if (isUnstable(() => keyFor(command))) found.set(tag, unstableKey(tag))
-    else if (keyFor(copyOf(command, false)) !== keyFor(copyOf(command, true))) found.set(tag, dependsOnOrder(tag))
+    else if (keyOfCopy(command, false) !== keyOfCopy(command, true)) found.set(tag, dependsOnOrder(tag))
   }
   for (let i = 0; i < commandsToDraw; i++) {
     const command = attempted(() => draw(draws))
+    // A generator that throws may be slow each time, and the simulation reports it anyway.
+    if (command === undefined) break
     const tag = tagOf(command)
-    if (tag === "" || found.has(tag)) continue
+    if (found.has(tag)) continue
     attempted(() => inspect(command, tag), (error) => void errors.set(tag, describe(error)))
   }
   // A `primaryKey` may throw on purpose for some payloads.

@@ -1,5 +1,6 @@
 /** A simulation warns of the mistakes that servers accept, and of nothing in a healthy machine. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
 import * as Option from "effect/Option"
@@ -114,7 +115,7 @@ describe("a primaryKey", () => {
       yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
       const machine = release({ commands: [keyed("Pay", { items: schema }, keyOf as never)] })
       const command = () => ({ _tag: "Pay", order: "a", cents: 1, items })
-      yield* Simulation.check(machine, { command }, { seeds: 1, size: 1, faultyMs: 100 })
+      yield* Simulation.check(machine, items === undefined ? {} : { command }, { seeds: 1, size: 1, faultyMs: 100 })
       return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
     },
     Effect.scoped
@@ -133,6 +134,8 @@ describe("a primaryKey", () => {
   it.effect.each(
     [
       ["the whole payload", Schema.Date, at, JSON.stringify],
+      ["a whole payload with a Chunk", Schema.Chunk(Schema.Int), Chunk.make(1, 2), JSON.stringify],
+      ["the whole payload of derived commands", Schema.Int, undefined, JSON.stringify],
       ["a struct", Schema.Struct({ a: Schema.Int, b: Schema.Int }), counts, json],
       ["a record in a list", Schema.Array(Counts), [counts], json],
       ["a record in a class", Cart, new Cart({ counts, at }), json],
@@ -171,6 +174,7 @@ describe("a primaryKey", () => {
       ["the fields of a class", Cart, new Cart({ counts: {}, at }), json],
       ["an array", Schema.Array(Schema.String), ["a", "b"], json],
       ["sorted entries", Names, new Set("ab"), sorted],
+      ["sorted entries of derived commands", Names, undefined, sorted],
       ["a field beside a record", Counts, counts, ({ order }: { order: string }) => order]
     ] as const
   )(

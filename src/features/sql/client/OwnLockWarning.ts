@@ -13,7 +13,7 @@ const idleMs = 2000
 const warning = (name: string): string =>
   `a write to the database ${name} waits for a transaction of this program, which has the write lock and is idle. ` +
   "Within a transaction, write only with its tx. End each begin() with commit() or rollback(). " +
-  "This write waits until the transaction ends, or has been idle for transactionIdleMs (--transaction-idle-ms)"
+  "This write waits until the transaction has ended or has been idle for transactionIdleMs (--transaction-idle-ms)"
 
 /**
  * The unanswered writes of this program that don't have the lock. All clients share them, because a

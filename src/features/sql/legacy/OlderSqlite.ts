@@ -32,7 +32,7 @@ const callStart = /["`[]?\b(?:format|printf)["`\]]?\s*\(\s*/.source
 const leadingString = /'(?<text>[^']*(?:''[^']*)*)'(?<end>\s*[,)])?/.source
 
 /** A table may have the name of the function, and its columns then look like arguments. */
-const tableName = /\b(?:table|exists|into|references)\s+["`[]?format\b["`\]]?/.source
+const tableName = /\b(?:table|exists|into|references)\s+["`[]?format["`\]]?\s*\(/.source
 
 /**
  * Matches a call of `format` or `printf`, with the string that begins its first argument. It also

@@ -124,6 +124,8 @@ describe("the writer", () => {
     it("takes a table named format for no call", () => {
       expect(applied("insert into \"Format\" (a) values (1) returning a", 3_053_004, "create table format (a)"))
         .toEqual({ result: [[1]], doubtfulIndex: undefined })
+      const insertion = `insert into "format log" values (format('%j', 1))`
+      expect(() => applied(insertion, 3_053_004, `create table "format log" (a)`)).toThrow("formats %j")
     })
 
     it("draws the same random numbers after a new check", () => {
