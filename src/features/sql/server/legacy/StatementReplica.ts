@@ -38,7 +38,8 @@ const toStore = (store: ApplyToStore | undefined, { command, ...at }: Committed)
 const computedFormat =
   "a statement of the log may compute the format for format() or printf(). That is harmless unless the format can "
   + "contain %j, for which this SQLite gives another text than the older one that has accepted the statement. If it "
-  + "can, restore a backup with your previous Titan and Node, and see docs/features/sql.md#upgrade-node"
+  + "can, finish the upgrade, and then correct the rows that such statements have written "
+  + "(docs/features/sql.md#upgrade-node)"
 
 export class StatementReplica implements ReplicaKind {
   readonly _tag = "Statements"

@@ -188,6 +188,7 @@ describe("after a restart", () => {
       yield* Effect.andThen(replica.apply([padded(3)]), replica.apply([padded(4)]))
       assert.lengthOf(lines, 1)
       assert.include(lines[0], "unless the format can contain %j")
+      assert.include(lines[0], "correct the rows")
       assert.strictEqual(rowsIn(path), "234")
     }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])))
   })
