@@ -12,7 +12,7 @@ import * as Readiness from "./Readiness.ts"
 import { pickRequired, pickShared, Receiving, requiredFields, sharedFields } from "./SharedFields.ts"
 
 /** The version of this package. A test compares it with package.json. */
-export const version = "0.7.0"
+export const version = "0.8.0"
 
 /**
  * Returns the base URL of a server, such as `http://127.0.0.1:7101`, or `undefined` if it isn't
