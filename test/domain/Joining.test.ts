@@ -175,6 +175,40 @@ describe("a leader that a joiner asks", () => {
     assert.deepEqual([needs(commitIndex + 1), needs(commitIndex)], [false, true])
   })
 
+  describe("and takes more snapshots, because other servers join too,", () => {
+    const isNoSnapshot = ({ message }: Packet): boolean => message._tag !== "InstallSnapshot"
+
+    /** Keeps n4's snapshot under way while `others` ask for theirs, which have `sizeBytes`. */
+    const overtakenBy = (others: ReadonlyArray<string>, sizeBytes: number) => {
+      const cluster = withJoiner({ logTailEntriesMax: 0 })
+      cluster.run(500, isNoSnapshot)
+      const [sent] = cluster.drop(({ to }) => to === "n4")
+      for (const id of others) {
+        cluster.add(id)
+        cluster.reconfigure("n1", add(id, "Learner"))
+        cluster.stillWriting.add("n1")
+        cluster.run(500, isNoSnapshot)
+        cluster.captureSnapshot("n1")
+        const leader = cluster.server("n1")
+        leader.captured &&= { ...leader.captured, sizeBytes }
+        cluster.saveSnapshot("n1")
+      }
+      cluster.drop((packet) => !isNoSnapshot(packet))
+      cluster.hand(sent ?? assert.fail("no snapshot was sent"))
+      cluster.run(500, isNoSnapshot)
+      return { caughtUp: cluster.state("n4").commitIndex === cluster.state("n1").commitIndex }
+    }
+
+    it("keeps the entries that the first joiner needs after its snapshot", () => {
+      assert.isTrue(overtakenBy(["n5"], 1).caughtUp)
+    })
+
+    it("keeps them for more than one snapshot only while they are smaller than a snapshot", () => {
+      assert.isTrue(overtakenBy(["n5", "n6"], 1 << 20).caughtUp)
+      assert.isFalse(overtakenBy(["n5", "n6"], 1).caughtUp)
+    })
+  })
+
   it("brings in two first members of five that start late", () => {
     const cluster = leading(5)
     for (const id of ["n4", "n5"]) cluster.empty(id)
