@@ -26,13 +26,8 @@ export const routes = Layer.merge(
   HttpRouter.add("GET", "/seats/:seat", look)
 )
 
-/** Start it three times: `node examples/service.ts n1`, and the same with n2 and n3. */
-if (import.meta.main) {
-  const id = process.argv[2] ?? "n1"
-  NodeRuntime.runMain(Server.run({
-    id,
-    peers: { n1: "http://127.0.0.1:7101", n2: "http://127.0.0.1:7102", n3: "http://127.0.0.1:7103" },
-    directory: `data/${id}`,
-    routes
-  }))
-}
+/**
+ * Run three copies with `titan dev -- node examples/service.ts`. The routes share Titan's ports,
+ * 7101 to 7103, so anywhere else the copies need tokens and TLS.
+ */
+if (import.meta.main) NodeRuntime.runMain(Effect.provide(Server.running, Server.layerConfig({ routes })))

@@ -61,7 +61,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
   /**
    * The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. With `false`,
    * Titan has no port of its own, and an HTTP server of the program passes Titan's requests on with
-   * `handler` or `attach`.
+   * `handler` or `attach`. Several servers then need `tls`.
    */
   readonly listen?: string | false | undefined
   /** Aborts the server's startup. It has no effect on a server that has started. */
@@ -99,11 +99,14 @@ export interface EmbeddedServer {
    * After the first request, it also handles that server's upgrade requests for Titan's
    * connections. If the program listens for upgrades itself, for example with a WebSocket server,
    * use `attach` instead.
+   *
+   * Without `tokens`, it answers Titan's requests with 403, except `/livez` and `/readyz`.
    */
   readonly handler: ProgramServers.Handler
   /**
    * Answers Titan's requests on an HTTP server of the program, before the program sees them. Use it
-   * with frameworks other than Express, such as `titan.attach(fastify.server)`.
+   * with frameworks other than Express, such as `titan.attach(fastify.server)`. Throws a
+   * `SettingsError` if the server has no `tokens`.
    */
   readonly attach: (server: HttpServer) => void
   /**
@@ -196,6 +199,7 @@ export const start = async (options: ServeOptions | WithDataDir): Promise<{
   const programServers = new ProgramServers.ProgramServers({
     isOnly: listen === false,
     hasTls: (options.tls ?? options.tlsCert) !== undefined,
+    hasTokens: options.tokens !== undefined,
     allowPlaintext: (options.allowPlaintext ?? options.allowPlaintextFromAnywhere) === true
   })
   // The cast is safe: the layer's type requires `directory`, but it accepts `dataDir` too.

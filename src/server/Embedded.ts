@@ -27,6 +27,7 @@ import * as EmbeddedClient from "./ports/EmbeddedClient.ts"
 import { listenProblem } from "./ports/Listener.ts"
 import { OpenRequests } from "./ports/OpenRequests.ts"
 import * as ProgramServers from "./ports/ProgramServers.ts"
+import * as SharedPort from "./ports/SharedPort.ts"
 import * as UserRoutes from "./ports/UserRoutes.ts"
 import * as QuickStart from "./QuickStart.ts"
 import { invalid, ServerError } from "./ServerError.ts"
@@ -58,24 +59,33 @@ export interface Settings extends Pick<Options.Options, "token"> {
   readonly name: Name
 }
 
+const namesOthers = ({ begins, urls }: Cluster): boolean => begins._tag === "Join" || urls.size > 1
+
 /**
  * Fails if the program has no token, although the cluster requires tokens and has more than one
  * server. The program needs a token to call the leader while this server is not a voter, or while
  * the leader runs an earlier version of Titan.
  */
-const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) => {
-  const hasOthers = cluster.begins._tag === "Join" || cluster.urls.size > 1
-  return tokens !== undefined && token === undefined && hasOthers
+const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) =>
+  tokens !== undefined && token === undefined && namesOthers(cluster)
     ? Effect.fail(invalid(
       "token: missing; with tokens, this program needs one to call the other servers (titan token new --name app --role write)"
     ))
     : Effect.void
-}
 
-const prepare = Effect.fnUntraced(function*({ description, name, token }: Settings, machines: Machines | "NoStore") {
+const prepare = Effect.fnUntraced(function*(
+  { description, name, token }: Settings,
+  machines: Machines | "NoStore",
+  { sharing, transport }: Pick<ServerLayer.Options, "sharing" | "transport">
+) {
   const checked = yield* Startup.check(description)
   const problem = Assembly.databasesProblem(checked.databases.map((one) => one.name), machines)
   if (problem !== undefined) return yield* invalid(`${name("databases")}: ${problem}`)
+  const { cluster, values } = checked
+  // A program's own transport may not use `/raft`. `closePeerRoute` checks that once it is built.
+  const hasCallers = namesOthers(cluster) && transport === undefined
+  const secured = { hasTokens: values.tokens !== undefined, hasTls: values.certificate !== undefined, hasCallers }
+  if (sharing !== undefined) yield* SharedPort.check(sharing, secured, name)
   yield* checkToken(checked, token)
   return yield* Startup.prepare(checked, Effect.succeed(token))
 })
@@ -130,6 +140,17 @@ const watched = ({ composition: { cluster, security }, isNew, membership }: Star
     })
   )
 
+const sharingOf = (
+  routes: Given["routes"],
+  servers: ProgramServers.ProgramServers | undefined
+): SharedPort.Sharing | undefined => {
+  if (routes !== undefined) return { option: "routes", isShared: () => true }
+  return servers && {
+    option: servers.options.isOnly ? "listen: false" : undefined,
+    isShared: (request) => servers.hasPassedOn(request)
+  }
+}
+
 const served = (composition: ServerLayer.Options, routes: Given["routes"], requests: OpenRequests, name: Name) =>
   ServerLayer.served(
     composition,
@@ -159,14 +180,20 @@ export const layer = <A, E>(
     const given = yield* settings
     const commandBytesMax = yield* Assembly.commandBytes(commandSize)
     const names = Layer.succeed(SettingNames, given.name)
-    const prepared = yield* Effect.provide(prepare(given, machine === undefined ? machines ?? {} : "NoStore"), names)
+    const programServers = yield* ProgramServers.Current
+    const sharing = sharingOf(routes, programServers)
+    const prepared = yield* Effect.provide(
+      prepare(given, machine === undefined ? machines ?? {} : "NoStore", { sharing, transport }),
+      names
+    )
     const composition = {
       ...prepared.composition,
       ...(machine === undefined ? {} : { valueBytesMax: undefined, commandBytesMax }),
       storage,
       transport,
       shareMetrics: shareMetrics === true,
-      programServers: yield* ProgramServers.Current
+      programServers,
+      sharing
     }
     const sql = yield* SqlDatabases.open(prepared.composition)
     const beside = { ...machines, ...sql.machines }

@@ -47,6 +47,7 @@ import { listener, listening, type Upgrades, withoutListening } from "./ports/Li
 import type { LocalSql } from "./ports/LocalSql.ts"
 import type * as OpenFileLimit from "./ports/OpenFileLimit.ts"
 import type { ProgramServers } from "./ports/ProgramServers.ts"
+import * as SharedPort from "./ports/SharedPort.ts"
 import * as QuickStart from "./QuickStart.ts"
 import type * as Security from "./security/Security.ts"
 import type { ServerError } from "./ServerError.ts"
@@ -87,6 +88,7 @@ export interface Options extends Assembly.Options {
    * server.
    */
   readonly programServers?: ProgramServers | undefined
+  readonly sharing?: SharedPort.Sharing | undefined
   /** Adds the server's metrics to Effect's registry, for the exporters of the program. */
   readonly shareMetrics?: boolean
   readonly storage?: OwnStorage | undefined
@@ -224,7 +226,7 @@ export const served = <E, R>(
   further: (connections: ConnectionLimits.Connections) => Layer.Layer<never, E, R>,
   upgrades?: Upgrades
 ) => {
-  const { cluster: { id, urls }, forwardAll = false, security: { tls, tokens } } = options
+  const { cluster: { id, urls }, forwardAll = false, security: { tls, tokens }, sharing } = options
   const { connections, others, port } = makeListener(options, upgrades)
   const authorities = EmbeddedClient.authorities(tls)
   const routes = Layer.unwrap(Effect.gen(function*() {
@@ -258,7 +260,9 @@ export const served = <E, R>(
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
       LibsqlRoutes.layer(options, urlOf),
       ClientHttp.layer({ urlOf, tokens, tls: authorities }),
-      ServerTransport.routes,
+      tls === undefined && sharing !== undefined
+        ? Layer.provide(ServerTransport.routes, SharedPort.closePeerRoute(sharing, name))
+        : ServerTransport.routes,
       observed(connections, eventLoop, options)
     ).pipe(
       // A request passes the next three layers from the bottom up: the connection limits, the

@@ -47,9 +47,9 @@ const start = Effect.gen(function*() {
   const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
   const directory = yield* Titan.directory
   const reader = Tokens.create("reader", "read")
-  const team = Tokens.create("team", "read")
+  const team = Tokens.create("team", "read", { only: ["machine:shop"] })
   const tokens = join(directory, "tokens")
-  writeFileSync(tokens, `${reader.line}\n${team.line} read:machine:shop\n`, { mode: 0o600 })
+  writeFileSync(tokens, `${reader.line}\n${team.line}\n`, { mode: 0o600 })
   const machines = {
     shop,
     plain: StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: Math.max })

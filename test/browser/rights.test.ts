@@ -26,7 +26,7 @@ const start = Effect.gen(function*() {
   const { line, token } = Tokens.create("shop", "write")
   const tokens = join(directory, "tokens")
   const limitTo = (text: string): void => {
-    writeFileSync(`${tokens}.new`, `${line} ${text}`, { mode: 0o600 })
+    writeFileSync(`${tokens}.new`, line.replace("write:*", text), { mode: 0o600 })
     renameSync(`${tokens}.new`, tokens)
   }
   limitTo(rights)

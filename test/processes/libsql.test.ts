@@ -42,13 +42,13 @@ const runAcross = async (stream: Stream, urls: ReadonlyArray<string>): Promise<v
 
 const startWithTls = Effect.gen(function*() {
   const root = yield* temporaryDirectory
-  const { line, token } = Tokens.create("shop", "write")
+  const { line, token } = Tokens.create("shop", "write", { only: ["database:shop"] })
   const ca = authority().certificate
   const file = (name: string, text: string): string => {
     writeFileSync(join(root, name), text, { mode: 0o600 })
     return join(root, name)
   }
-  const shared = [`--tls-ca=${file("ca.crt", ca)}`, `--tokens=${file("tokens", `${line} write:database:shop\n`)}`]
+  const shared = [`--tls-ca=${file("ca.crt", ca)}`, `--tokens=${file("tokens", `${line}\n`)}`]
   const argsOf = (id: string) => {
     const { certificate, key } = pairOf(id)
     return [...shared, `--tls-cert=${file(`${id}.crt`, certificate)}`, `--tls-key=${file(`${id}.key`, key)}`]

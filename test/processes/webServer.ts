@@ -1,5 +1,5 @@
 /**
- * A web server that is one of three and shares its port with Titan, for `webServers.test.ts`. One
+ * A web server that is one of three, each with a Titan server, for `webServers.test.ts`. One
  * of the three writes reports.
  */
 import { once } from "node:events"
@@ -10,11 +10,9 @@ const [id = "", firstPort = ""] = process.argv.slice(2)
 const portOf = (name: string): number => Number(firstPort) + Number(name.slice(1))
 const peers = Object.fromEntries(["w0", "w1", "w2"].map((name) => [name, `http://127.0.0.1:${portOf(name)}`]))
 
-const titan = await serve({ id, peers, directory: id, listen: false })
-const server = createServer((request, response) =>
-  titan.handler(request, response, () => void titan.nextId("visits").then((visit) => response.end(String(visit))))
-)
-server.listen(portOf(id), "127.0.0.1")
+const titan = await serve({ id, peers, directory: id })
+const server = createServer((_, response) => void titan.nextId("visits").then((visit) => response.end(String(visit))))
+server.listen(portOf(id) + 3, "127.0.0.1")
 
 process.once("SIGTERM", async () => {
   await titan.close({ finishWithin: "1 minute" })

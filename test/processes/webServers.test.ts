@@ -1,5 +1,5 @@
 /**
- * Runs three web servers without Effect, which share their ports with Titan, and stops one.
+ * Runs three web servers without Effect, each with a Titan server, and stops one.
  *
  * @module-tag slow
  */
@@ -19,11 +19,11 @@ const writerOf = (programs: ReadonlyArray<Effect.Success<ReturnType<typeof start
 it.live("three web servers are a cluster, and one finishes its work before it hands over and stops", () =>
   Effect.gen(function*() {
     const cwd = yield* directory
-    const port = yield* freePorts(3)
+    const port = yield* freePorts(6)
     const all = yield* Effect.forEach([0, 1, 2], (i) => start([`w${i}`, String(port)], { cwd, program }))
     const writer = yield* writerOf(all)
     const visit = (i: number) =>
-      Effect.promise(async () => Number(await (await fetch(`http://127.0.0.1:${port + i}/`)).text()))
+      Effect.promise(async () => Number(await (await fetch(`http://127.0.0.1:${port + 3 + i}/`)).text()))
     assert.deepStrictEqual(yield* Effect.forEach([0, 1, 2], visit), [1, 2, 3])
 
     all[writer]?.process.kill("SIGTERM")

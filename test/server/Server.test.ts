@@ -18,6 +18,7 @@ import { RaftNode } from "../../src/services/RaftNode.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import { directory } from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
+import { asOperator, withTokens } from "./singleServer.ts"
 
 const textOf = (found: Option.Option<{ readonly value: Uint8Array }>): string =>
   new TextDecoder().decode(Option.getOrThrow(found).value)
@@ -30,7 +31,7 @@ const greeting = Effect.gen(function*() {
 /** Returns the status and the body. */
 const get = (url: string) =>
   Effect.promise(async (signal) => {
-    const response = await fetch(url, { signal })
+    const response = await fetch(url, { signal, headers: asOperator })
     return [response.status, await response.text()] as const
   })
 
@@ -73,7 +74,7 @@ describe("a server in a program", () => {
         }
         assert.deepStrictEqual(yield* get(`${urlOf(one)}/other`), [404, ""])
       })
-      const layer = Server.layer({ ...one, routes: HttpRouter.add("GET", "/greeting", greeting) })
+      const layer = Server.layer({ ...one, ...yield* withTokens, routes: HttpRouter.add("GET", "/greeting", greeting) })
       yield* Effect.provide(program, layer)
     }))
 

@@ -36,10 +36,7 @@ const nearMisses = [
   "machine:*"
 ]
 
-const tokenWith = (name: string, rights: ReadonlyArray<string>) => {
-  const { line, token } = Tokens.create(name, "admin")
-  return { line: [line, ...rights].join(" "), token }
-}
+const tokenWith = (name: string, only: ReadonlyArray<string>) => Tokens.create(name, "write", { only })
 
 interface Intruder {
   readonly token: string
@@ -50,10 +47,10 @@ interface Intruder {
 /** Starts a server with the team's data. The last intruder may read it, and write elsewhere. */
 const cluster = Effect.gen(function*() {
   const strangers = [0, 1, 2].map((i) =>
-    tokenWith(`web${i}`, ["web/", ...nearMisses.filter(() => Math.random() < 0.5)].map((part) => `admin:${part}`))
+    tokenWith(`web${i}`, ["web/", ...nearMisses.filter(() => Math.random() < 0.5)].map((part) => `write:${part}`))
   )
-  const reader = tokenWith("reader", ["admin:web/", ...ownParts.map((part) => `read:${part}`)])
-  const root = tokenWith("operator", [])
+  const reader = tokenWith("reader", ["write:web/", ...ownParts.map((part) => `read:${part}`)])
+  const root = Tokens.create("operator", "admin")
   const owner = tokenWith(team, ownParts.map((part) => `write:${part}`))
   const tokens = join(yield* directory, "tokens")
   writeFileSync(tokens, [root, owner, reader, ...strangers].map(({ line }) => line).join("\n"), { mode: 0o600 })

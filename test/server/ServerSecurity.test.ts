@@ -13,6 +13,7 @@ import * as Server from "../../src/server/Server.ts"
 import { directory } from "../cli/titan.ts"
 import { authority, pairOf } from "../layers/certificates.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
+import { withTokens } from "./singleServer.ts"
 
 it.live(
   "the programs of a cluster with TLS and tokens can all write, with the token of the program",
@@ -85,6 +86,7 @@ it.live("a program's own route can open a WebSocket", () =>
       id: "n1",
       peers: { n1: `http://127.0.0.1:${port}` },
       directory: join(path, "n1"),
+      ...yield* withTokens,
       routes: echo
     }))
     const said = yield* Effect.callback<string>((resume) => {

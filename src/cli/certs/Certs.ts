@@ -115,7 +115,7 @@ const usage = (directory: string, ids: ReadonlyArray<string>): string => {
     `Give each server its own two files and ca.crt, and use https:// in all URLs:`,
     `  titan serve --id ${first} --tls-cert ${shellWord(certificate)} --tls-key ${shellWord(key)} --tls-ca ${
       shellWord(ca)
-    } --peer ${first}=https://… …`,
+    } --tokens … --peer ${first}=https://… …`,
     `Clients need the CA. They authenticate with tokens (titan token new), not with certificates:`,
     `  titan status --ca ${shellWord(ca)} --endpoint https://…`,
     `  curl --cacert ${shellWord(ca)} https://…/v1/status`,

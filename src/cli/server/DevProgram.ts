@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { execFileSync } from "node:child_process"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
+import { developmentVariable } from "../../server/ports/SharedPort.ts"
 import type { Values } from "../../server/settings/ServerSettings.ts"
 import * as DevelopmentAdvice from "../../server/start/DevelopmentAdvice.ts"
 import { shellWord } from "../../services/text/Wording.ts"
@@ -61,6 +62,7 @@ const freshTyped: Effect.Effect<void> = Effect.acquireUseRelease(
 
 const variablesOf = ({ appPort, values }: Copy): Readonly<Record<string, string>> => ({
   ...ServerFlags.toVariables(values),
+  [developmentVariable]: "true",
   PORT: String(appPort)
 })
 

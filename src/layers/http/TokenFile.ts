@@ -57,8 +57,30 @@ const parseRight: typeof Rights.parse = (text, highest) =>
     ? Rights.parse(text, highest)
     : { problem: "a right begins with its role, as in write:shop/; a comment needs a line of its own" }
 
+/**
+ * Returns the problem of rights that leave open whether a token is meant to be limited. No edit
+ * that deletes a right, or adds a narrower one, may leave a token with all data.
+ */
+export const ambiguityOf = (role: Role, rights: ReadonlyArray<Rights.Right>): string | undefined => {
+  if (role === "admin") {
+    return rights.length === 0 ? undefined : "a token with the role admin can't be limited; give it the role write"
+  }
+  if (rights.length === 0) {
+    return `the token has no rights; append ${role}:* for all data, or delete the line to revoke the token`
+  }
+  return rights.length > 1 && Rights.coverEverything(rights, role)
+    ? `${role}:* covers all data, so the other rights limit nothing; remove either ${role}:* or the others`
+    : undefined
+}
+
+interface LineProblem {
+  readonly problem: string
+  /** True if the line is well-formed, and only `ambiguityOf` refuses it. */
+  readonly isAmbiguous?: boolean
+}
+
 /** Parses a line. Problems quote nothing of the line, because it may contain a token by mistake. */
-const parseLine = (line: string): Entry | { readonly problem: string } => {
+const parseLine = (line: string): Entry | LineProblem => {
   const [name = "", role = "", hash = "", ...more] = line.split(/\s+/)
   if (!isName(name)) return { problem: `a name has ${nameRule}` }
   if (!isRole(role)) {
@@ -69,26 +91,40 @@ const parseLine = (line: string): Entry | { readonly problem: string } => {
   if (digits === undefined) {
     return { problem: "expected NAME ROLE sha256:HEX, with the hash of a token as titan token new prints it" }
   }
-  if (more.length === 0) return { name, role, hash: digits }
   const rights = Rights.parseAll(more, role, parseRight)
-  return "problem" in rights ? rights : { name, role, hash: digits, rights }
+  if ("problem" in rights) return rights
+  const problem = ambiguityOf(role, rights)
+  if (problem !== undefined) return { problem, isAmbiguous: true }
+  const isLimited = role !== "admin" && !Rights.coverEverything(rights, role)
+  return isLimited ? { name, role, hash: digits, rights } : { name, role, hash: digits }
 }
+
+/**
+ * Parses a version of the file. With `onAmbiguous`, a line with ambiguous rights is reported there
+ * and left out, instead of making the whole file invalid.
+ */
+export type Parse = (text: string, onAmbiguous?: (problem: string) => void) => ReadonlyArray<Entry> | Rights.Problem
 
 /**
  * Returns a `parse` for successive versions of one file. It parses only the lines that are new.
  * Parsing the rights of 1,000 tokens takes longer than an election timeout, and would block all
  * servers at the same time, because they all read a changed file at once.
  */
-export const makeParser = (): (text: string) => ReadonlyArray<Entry> | { readonly problem: string } => {
+export const makeParser = (): Parse => {
   let before = new Map<string, Entry>()
-  return (text) => {
+  return (text, onAmbiguous) => {
     const entries = new Map<string, Entry>()
     const names = new Set<string>()
     const hashes = new Set<string>()
     for (const [i, line] of text.split(/\r\n?|\n/).map((one) => one.trim()).entries()) {
       if (line === "" || line.startsWith("#")) continue
       const entry = before.get(line) ?? parseLine(line)
-      if ("problem" in entry) return { problem: `line ${i + 1}: ${entry.problem}` }
+      if ("problem" in entry) {
+        const problem = `line ${i + 1}: ${entry.problem}`
+        if (entry.isAmbiguous !== true || onAmbiguous === undefined) return { problem }
+        onAmbiguous(problem)
+        continue
+      }
       if (names.has(entry.name)) return { problem: `line ${i + 1}: its name is there twice` }
       if (hashes.has(entry.hash)) return { problem: `line ${i + 1}: its token is there twice` }
       names.add(entry.name)

@@ -23,7 +23,7 @@ import type { Node } from "./RequestOptions.ts"
 import { type Answer, forbiddenAnswer, type Request } from "./Responses.ts"
 
 /** Open to monitoring without a token, because these paths reveal nothing of the stored data. */
-const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
+export const publicPaths: ReadonlySet<string> = new Set(["/livez", "/readyz"])
 
 const isOpen = (path: string): boolean => publicPaths.has(path) || RpcPaths.all.has(path) || path === RpcPaths.passPath
 

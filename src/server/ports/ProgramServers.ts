@@ -16,7 +16,11 @@ import type { Duplex } from "node:stream"
 import { TLSSocket } from "node:tls"
 import * as ConnectionLimits from "../../layers/http/ConnectionLimits.ts"
 import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
+import { requestPath } from "../../layers/http/RequestUrl.ts"
+import { publicPaths } from "../api/AccessControl.ts"
+import { invalid } from "../ServerError.ts"
 import { answerEarly, type Upgrades } from "./Listener.ts"
+import * as SharedPort from "./SharedPort.ts"
 import { isOwnPath } from "./UserRoutes.ts"
 
 /**
@@ -29,9 +33,12 @@ export interface Options {
   /** True if Titan has no port of its own, so that only the program's servers reach it. */
   readonly isOnly: boolean
   readonly hasTls: boolean
+  readonly hasTokens: boolean
   /** Accepts connections of other machines even without TLS. */
   readonly allowPlaintext: boolean
 }
+
+const needsTokens = SharedPort.needsTokens("the option tokens")
 
 const forbidden = "without TLS, only programs on this machine may connect; " +
   "see the options tls and allowPlaintext of serve\n"
@@ -59,6 +66,7 @@ export class ProgramServers {
    * that.
    */
   readonly #taken = new Map<Server, { readonly events: Set<string>; readonly release: () => void }>()
+  readonly #passedOn = new WeakSet<object>()
 
   constructor(options: Options) {
     this.options = options
@@ -67,6 +75,11 @@ export class ProgramServers {
   /** Passes Titan's requests to `server` from now on. `server` doesn't need a port of its own. */
   answerWith(server: Server, connections: ConnectionLimits.Connections): void {
     this.#titan = { server, connections }
+  }
+
+  /** Returns true if a request has arrived at one of the program's servers. */
+  hasPassedOn(request: object): boolean {
+    return this.#passedOn.has(request)
   }
 
   readonly handler: Handler = (request, response, next) => {
@@ -87,6 +100,7 @@ export class ProgramServers {
     if (![Server, NetServer].some((kind) => server instanceof kind)) {
       throw new TypeError("attach needs an HTTP server, such as the result of app.listen() or createServer()")
     }
+    if (this.#lacksTokens()) throw invalid(`attach: ${needsTokens}`)
     this.#take(server, ["request", "checkContinue", "upgrade"])
   }
 
@@ -132,15 +146,27 @@ export class ProgramServers {
 
   #answer(name: string, request: Request): void {
     const [message, to] = request
-    if (!this.#admits(message.socket)) {
-      if (to instanceof ServerResponse) to.writeHead(403, { connection: "close" }).end(forbidden)
-      else ConnectionLimits.refuseUpgrade(to, `HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${forbidden}`)
+    const refusal = this.#refusalOf(message)
+    if (refusal !== undefined) {
+      if (to instanceof ServerResponse) to.writeHead(403, { connection: "close" }).end(refusal)
+      else ConnectionLimits.refuseUpgrade(to, `HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${refusal}`)
       return
     }
+    this.#passedOn.add(message)
     this.#titan?.connections.adopt(message.socket)
     if (this.#titan?.server.emit(name, ...request) === true) return
     if (to instanceof ServerResponse) answerEarly(message, to)
     else ConnectionLimits.refuseUpgrade(to, ConnectionLimits.notReady)
+  }
+
+  #lacksTokens(): boolean {
+    return !this.options.hasTokens && !SharedPort.isDevelopment()
+  }
+
+  /** Returns the text with which a request is refused, or `undefined` if Titan may answer it. */
+  #refusalOf(request: IncomingMessage): string | undefined {
+    if (this.#lacksTokens() && !publicPaths.has(requestPath(request))) return `${needsTokens}\n`
+    return this.#admits(request.socket) ? undefined : forbidden
   }
 
   /**

@@ -1,7 +1,7 @@
 /**
- * Secures a server with TLS and tokens. Without TLS, it refuses an address that other machines can
- * reach, unless the operator allows it. The files with certificates and tokens are checked before
- * the server opens its ports, and are reloaded while it runs (`FileReload.ts`).
+ * Secures a server with TLS and tokens. An address that other machines can reach needs both, unless
+ * the operator allows plaintext. The files with certificates and tokens are checked before the
+ * server opens its ports, and are reloaded while it runs (`FileReload.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -208,33 +208,57 @@ const loadTokens = Effect.fnUntraced(function*(
 })
 
 /**
- * Replaces the tokens after a reload. A token's line can list rights, which limit the token to some
- * of the data. Deleting the last of those rights doesn't revoke the token, but gives it its role
- * for all data. So this logs a warning for each token that such an edit has widened.
+ * Loads the tokens again. A line with ambiguous rights loses its token here, although it stops a
+ * start. The operator has probably meant to take rights away, and keeping the former file would
+ * leave them in force.
  */
-const replaceTokens = (tokens: Tokens.Tokens, entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    const limited = new Set(tokens.grants().flatMap(({ name, rights }) => rights === undefined ? [] : [name]))
-    tokens.replace(entries)
-    const widened = entries.filter(({ name, rights }) => rights === undefined && limited.has(name))
-    return Effect.forEach(widened, ({ name, role }) =>
-      Effect.logWarning(
-        `the line of the token ${name} no longer lists rights, so it has the role ${role} for all data; ` +
-          "to revoke the token, delete its whole line"
-      ), { discard: true })
-  })
+const reloadTokens = Effect.fnUntraced(function*(
+  path: string,
+  parse: TokenFile.Parse
+): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
+  const problems: Array<string> = []
+  const entries = yield* loadTokens(path, (text) => parse(text, (problem) => problems.push(problem)))
+  for (const problem of problems) {
+    const text = "the token of an invalid line is revoked: correct the line, or this server can't start again"
+    yield* Effect.annotateLogs(Effect.logError(text), { path, problem })
+  }
+  return entries
+})
 
 const openTokens = Effect.fnUntraced(function*(path: string) {
   const seen = yield* SecretFile.fingerprint([path])
-  const load = loadTokens(path, TokenFile.makeParser())
-  const tokens = new Tokens.Tokens(yield* load)
+  const parse = TokenFile.makeParser()
+  const tokens = new Tokens.Tokens(yield* loadTokens(path, parse))
   const follow = FileReload.follow({
     what: "tokens",
     paths: [path],
-    load,
-    apply: (entries) => replaceTokens(tokens, entries)
+    load: reloadTokens(path, parse),
+    apply: (entries) => Effect.sync(() => tokens.replace(entries))
   }, seen)
   return { tokens, follow }
+})
+
+/**
+ * Checks the addresses of a server without tokens. TLS keeps no client out, so this refuses an
+ * address that other machines can reach. Without TLS, `checkPlace` has accepted such an address
+ * only with `allowPlaintext`, and this warns.
+ */
+const checkWithoutTokens = Effect.fnUntraced(function*({ etcd, id, listen }: Cluster, hasTls: boolean) {
+  const name = yield* SettingNames
+  for (const [setting, place] of [["listen", listen], ["etcdListen", etcd]] as const) {
+    if (place === undefined || (yield* isLoopback(place.host))) continue
+    if (hasTls) {
+      return yield* invalid(
+        `${name(setting)} ${placeText(place)}: other machines can reach this address, and without tokens they could ` +
+          "read and change everything, because TLS doesn't identify clients. " +
+          `Give ${name("tokens")} (titan token new creates that file), or listen on 127.0.0.1`
+      )
+    }
+    const text = `${
+      name("tokens")
+    } is not set: anyone who reaches this server can read and write data and change the cluster`
+    return yield* Effect.annotateLogs(Effect.logWarning(text), { node: id })
+  }
 })
 
 /** Loads and checks the certificates and tokens, and checks the addresses to listen on. */
@@ -246,14 +270,7 @@ export const open = Effect.fnUntraced(function*(cluster: Cluster, given: Given):
   }
   const secured = files === undefined ? undefined : yield* openTls(files, cluster.id)
   const known = given.tokens === undefined ? undefined : yield* openTokens(given.tokens)
-  const places = cluster.etcd === undefined ? [cluster.listen] : [cluster.listen, cluster.etcd]
-  const areLocal = yield* Effect.forEach(places, ({ host }) => isLoopback(host))
-  if (known === undefined && areLocal.includes(false)) {
-    const text = `${
-      (yield* SettingNames)("tokens")
-    } is not set: anyone who reaches this server can read and write data and change the cluster`
-    yield* Effect.annotateLogs(Effect.logWarning(text), { node: cluster.id })
-  }
+  if (known === undefined) yield* checkWithoutTokens(cluster, files !== undefined)
   return {
     tls: secured?.tls,
     tokens: known?.tokens,

@@ -188,7 +188,7 @@ describe("titan token new", () => {
         const path = join(cwd, "tokens")
         writeFileSync(path, "# by hand", { mode: 0o600 })
         yield* Titan.run(["token", "new", "--name", "a", "--role", "read", "--tokens", path], { cwd })
-        assert.match(readFileSync(path, "utf8"), /^# by hand\na read sha256:[0-9a-f]{64}\n$/)
+        assert.match(readFileSync(path, "utf8"), /^# by hand\na read sha256:[0-9a-f]{64} read:\*\n$/)
         chmodSync(path, 0o644)
         const wide = yield* Titan.run(["token", "new", "--name", "b", "--role", "read", "--tokens", path], { cwd })
         assert.deepStrictEqual([wide.code, wide.stdout], [2, ""])

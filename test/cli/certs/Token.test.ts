@@ -59,6 +59,7 @@ describe("titan token new --only", () => {
         [[...only("a"), "b"], "Put a * in quotes"],
         [only("shop/,queue:a"), "a space or a comma"],
         [only("queues:a"), "must be one of prefix, queue"],
+        [only("*", "shop/"), "write:* covers all data, so the other rights limit nothing"],
         [only("admin:shop/"), "the token's role is write"],
         [only(...Array.from({ length: 65 }, (_, i) => `${i}/`)), "at most 64 rights"]
       ]
@@ -68,6 +69,14 @@ describe("titan token new --only", () => {
         assert.include(stderr, says)
       }
       assert.isFalse(existsSync(path))
+    }))
+
+  it.live("is refused for the role admin, as in a program", () =>
+    Effect.gen(function*() {
+      const { code, stderr } = yield* Titan.runHere(["token", "new", "--name", "a", "--role", "admin", ...only("a/")])
+      assert.strictEqual(code, 2)
+      assert.include(stderr, "--only: a token with the role admin can't be limited")
+      assert.throws(() => Tokens.create("a", "admin", { only: ["a/"] }), /admin can't be limited/)
     }))
 
   it.live("warns of a prefix without its slash, and of one that covers all queues", () =>

@@ -58,6 +58,13 @@ describe("the file of tokens", () => {
     assert.notInclude(text, alice.token.slice("titan_".length))
   })
 
+  it("gives a token all data only if its line has a star for its role, or the role admin", () => {
+    assert.deepStrictEqual([alice, bob, carol].map(({ line }) => line.split(" ")[3]), ["read:*", "write:*", undefined])
+    assert.deepStrictEqual(known().grants().map(({ rights }) => rights), [undefined, undefined, undefined])
+    const [lowered] = entriesOf(bob.line.replace("write:*", "read:*"))
+    assert.deepStrictEqual(lowered?.rights?.map(({ role }) => role), ["read"])
+  })
+
   it("parses only the changed lines of its next version, and revokes only their tokens", () => {
     const limited = (name: string) => Tokens.create(name, "write", { only: [`${name}/`] }).line
     const shop = limited("shop")
@@ -85,7 +92,11 @@ describe("the file of tokens", () => {
       [`dave read ${alice.token}`, "with the hash of a token"],
       [`dave read ${hash} more`, "right 1: a right begins with its role"],
       [`dave read ${hash.toUpperCase()}`, "with the hash of a token"],
-      [`alice write ${hash.replace(/.$/, (last) => last === "0" ? "1" : "0")}`, "its name is there twice"],
+      [`dave read ${hash}`, "the token has no rights; append read:*"],
+      [`dave write ${hash}`, "the token has no rights; append write:*"],
+      [`dave write ${hash} write:* write:shop/`, "the other rights limit nothing"],
+      [`dave admin ${hash} admin:shop/`, "admin can't be limited"],
+      [`alice admin ${hash.replace(/.$/, (last) => last === "0" ? "1" : "0")}`, "its name is there twice"],
       [`dave admin ${hash}`, "its token is there twice"]
     ] as const
     for (const [line, says] of wrong) {

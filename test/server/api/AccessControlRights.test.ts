@@ -15,7 +15,7 @@ import { bytes, json, send } from "../../layers/httpRequests.ts"
 import { base64, listen } from "../../layers/kv/http/storeServer.ts"
 
 const root = Tokens.create("root", "admin")
-const shop = Tokens.create("shop", "admin", { only: ["shop/", "read:config/", "database:shop", "read:database:rates"] })
+const shop = Tokens.create("shop", "write", { only: ["shop/", "read:config/", "database:shop", "read:database:rates"] })
 
 const viewer = Tokens.create("viewer", "read", { only: ["shop/"] })
 

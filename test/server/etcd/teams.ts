@@ -21,17 +21,16 @@ export type User = keyof typeof rights | "root"
 
 const created = {
   root: Tokens.create("root", "admin"),
-  shop: Tokens.create("shop", "write"),
-  pay: Tokens.create("pay", "write"),
-  viewer: Tokens.create("viewer", "read")
+  shop: Tokens.create("shop", "write", { only: rights.shop }),
+  pay: Tokens.create("pay", "write", { only: rights.pay }),
+  viewer: Tokens.create("viewer", "read", { only: rights.viewer })
 }
 
 export const tokenOf = (user: User): string => created[user].token
 
 export const startWithTeams = Effect.fnUntraced(function*(options: Partial<Server.Options> = {}) {
   const tokens = join(yield* directory, "tokens")
-  const lines = Object.entries(rights).map(([user, own]) => [created[user as User].line, ...own].join(" "))
-  writeFileSync(tokens, [created.root.line, ...lines].join("\n"), { mode: 0o600 })
+  writeFileSync(tokens, Object.values(created).map(({ line }) => line).join("\n"), { mode: 0o600 })
   return yield* start({ tokens, token: created.root.token, ...options })
 })
 

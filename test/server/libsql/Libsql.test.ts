@@ -119,10 +119,7 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
   })
 })
 
-const limited = (name: string, right: string) => {
-  const { line, token } = Tokens.create(name, "write")
-  return { line: `${line} ${right}`, token }
-}
+const limited = (name: string, right: string) => Tokens.create(name, "write", { only: [right] })
 
 const tokens = {
   writer: Tokens.create("writer", "write"),

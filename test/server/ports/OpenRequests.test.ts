@@ -13,10 +13,10 @@ import { KeyValueClient } from "../../../src/layers/kv/KeyValueClient.ts"
 import * as Server from "../../../src/server/Server.ts"
 import { Deadline } from "../../../src/services/node/snapshots/FinalSnapshot.ts"
 import { send } from "../../layers/httpRequests.ts"
-import { single } from "../singleServer.ts"
+import { asOperator, single, withTokens } from "../singleServer.ts"
 
 const start = Effect.gen(function*() {
-  const options = yield* single
+  const options = { ...yield* single, ...yield* withTokens }
   const [begun, paid, waiting, overdue] = yield* Effect.all([Latch.make(), Latch.make(), Latch.make(), Latch.make()])
   const order = Effect.gen(function*() {
     yield* Effect.andThen(begun.open, paid.await)
@@ -66,7 +66,7 @@ it.live("a stop interrupts a request at the deadline", () =>
 it.live.each(["/events", "/ui/cluster"])("a stop doesn't wait for the events at %s", (path) =>
   Effect.gen(function*() {
     const { overdue, stopping, url } = yield* start
-    const response = yield* Effect.promise(() => fetch(url + path))
+    const response = yield* Effect.promise(() => fetch(url + path, { headers: asOperator }))
     const { stopped, waits } = yield* stopping
     yield* Effect.andThen(overdue.open, stopped)
     assert.deepStrictEqual([response.status, waits], [200, false])

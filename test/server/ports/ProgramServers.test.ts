@@ -10,6 +10,7 @@ import { connect, serve, type ServeOptions, type TitanServer } from "../../../sr
 import { directory } from "../../cli/titan.ts"
 import { authority, httpsServer, pairOf, tlsOf } from "../../layers/certificates.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import { asOperator, withTokens } from "../singleServer.ts"
 
 /** Runs `use` with the options of servers of one cluster. */
 const withOptions = (
@@ -22,8 +23,9 @@ const withOptions = (
     const all = Array.from({ length: count }, (_, i) => ({ id: `n${i + 1}`, port: first + i }))
     const peers = Object.fromEntries(all.map(({ id, port }) => [id, `${scheme}://127.0.0.1:${port}`]))
     const listen = false as const
+    const secured = yield* withTokens
     const optionsOf = ({ id, port }: typeof all[number]) => (
-      { id, port, peers, directory: join(path, id), listen, log: () => {} }
+      { id, port, peers, directory: join(path, id), listen, ...secured, log: () => {} }
     )
     yield* Effect.promise(() => use(...all.map(optionsOf)))
   })
@@ -53,10 +55,18 @@ const withHandler = (titan: TitanServer) =>
 /** Sends a request as it is, and returns all that comes back. */
 const sendText = (port: number, sent: string): Promise<string> => text(connectSocket(port, "127.0.0.1").end(sent))
 
-const readsAndWrites = async (port: number): Promise<void> => {
-  await using client = connect({ endpoints: [`http://127.0.0.1:${port}`] })
+const get = (port: number, path: string, headers: Record<string, string> = {}): Promise<Response> =>
+  fetch(`http://127.0.0.1:${port}${path}`, { headers: { ...asOperator, ...headers } })
+
+const upgradeAt = (path: string): string =>
+  `GET ${path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`
+
+const readsAndWrites = async (
+  { port, token }: Pick<ServeOptions, "token"> & { readonly port: number }
+): Promise<void> => {
+  await using client = connect({ endpoints: [`http://127.0.0.1:${port}`], token })
   await client.put("a", "1")
-  const found = await fetch(`http://127.0.0.1:${port}/v1/kv/a`)
+  const found = await get(port, "/v1/kv/a")
   assert.deepStrictEqual([found.status, await found.text()], [200, "1"])
 }
 
@@ -66,14 +76,14 @@ describe("a server without a port of its own", () => {
       assert(options !== undefined)
       const { port } = options
       await using program = await start(options, withHandler)
-      await readsAndWrites(port)
+      await readsAndWrites(options)
       const own = await fetch(`http://127.0.0.1:${port}/orders`, { method: "POST", body: "1" })
       assert.strictEqual(await own.text(), "POST 1")
       // Some clients offer HTTP/2 with an ordinary request.
       const offering =
         "POST / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, close\r\nUpgrade: h2c\r\nContent-Length: 2\r\n\r\nhi"
       assert.match(await sendText(port, offering), /POST hi$/)
-      const page = await fetch(`http://127.0.0.1:${port}/v1/kv/a`, { headers: { origin: "http://shop.example" } })
+      const page = await get(port, "/v1/kv/a", { origin: "http://shop.example" })
       assert.strictEqual(page.status, 403)
 
       await program.titan.close()
@@ -87,12 +97,12 @@ describe("a server without a port of its own", () => {
         assert(options !== undefined)
         await using program = await start(options, withHandler)
         if (way === "attach") program.titan.attach(program.server)
-        await readsAndWrites(options.port)
+        await readsAndWrites(options)
         const offer = async (line: string, protocol = "h2c"): Promise<string> => {
           const socket = connectSocket(options.port, "127.0.0.1")
           socket.write(
             `${line} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade, close\r\nUpgrade: ${protocol}\r\n` +
-              "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n"
+              `Authorization: ${asOperator.authorization}\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n`
           )
           await once(socket, "readable")
           socket.write("hi")
@@ -100,7 +110,7 @@ describe("a server without a port of its own", () => {
         }
         assert.match(await offer("POST /orders"), /POST hi$/)
         assert.match(await offer("PUT /v1/kv/a"), /^HTTP\/1\.1 200 /m)
-        assert.strictEqual(await (await fetch(`http://127.0.0.1:${options.port}/v1/kv/a`)).text(), "hi")
+        assert.strictEqual(await (await get(options.port, "/v1/kv/a")).text(), "hi")
         assert.match(await offer("GET /rpc", "websocket"), /^HTTP\/1\.1 426 /m)
       }))
   }
@@ -114,11 +124,10 @@ describe("a server without a port of its own", () => {
         titan.attach(server.on("upgrade", (_, stream) => stream.end("chat")))
         return server
       })
-      const ask = (path: string) =>
-        sendText(options.port, `GET ${path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
+      const ask = (path: string) => sendText(options.port, upgradeAt(path))
       assert.strictEqual(await ask("/chat"), "chat")
       assert.match(await ask("/orders"), /GET $/)
-      await readsAndWrites(options.port)
+      await readsAndWrites(options)
 
       await program.titan.close()
       assert.propertyVal(program.server, "shouldUpgradeCallback", shouldUpgradeCallback)
@@ -129,7 +138,7 @@ describe("a server without a port of its own", () => {
   it.live("serves the dashboard only if the program passes on its requests", () =>
     withOptions({}, async (options) => {
       assert(options !== undefined)
-      const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${options.port}${path}`)).status
+      const statusOf = async (path: string) => (await get(options.port, path)).status
       await using program = await start(options, (titan) =>
         createServer((request, response) => {
           if (request.url?.startsWith("/ui/v1/") === true) titan.handler(request, response)
@@ -151,9 +160,24 @@ describe("a server without a port of its own", () => {
         titan.attach(server)
         return server
       })
-      await readsAndWrites(options.port)
+      await readsAndWrites(options)
       const chat = "GET /chat HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
       assert.match(await sendText(options.port, chat), /^HTTP\/1\.1 400/)
+    }))
+
+  it.live("answers only probes if it has no tokens, and refuses attach", () =>
+    withOptions({}, async (options) => {
+      assert(options !== undefined)
+      await using program = await start({ ...options, tokens: undefined }, withHandler)
+      await program.titan.put("a", "1")
+      for (const path of ["/v1/kv/a", "/v1/snapshot", "/metrics", "/livez/../v1/kv/a"]) {
+        const refused = await get(options.port, path)
+        assert.deepStrictEqual([refused.status, /needs tokens/.test(await refused.text())], [403, true], path)
+      }
+      assert.match(await sendText(options.port, upgradeAt("/rpc")), /^HTTP\/1\.1 403/)
+      assert.strictEqual((await get(options.port, "/livez")).status, 200)
+      assert.strictEqual(await (await get(options.port, "/")).text(), "GET ")
+      assert.throws(() => program.titan.attach(program.server), /^attach: .* needs tokens/)
     }))
 
   it.live("refuses other machines without TLS, as a server with a port would", () =>

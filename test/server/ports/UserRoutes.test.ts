@@ -9,20 +9,19 @@ import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
-import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { KeyValueClient } from "../../../src/layers/kv/KeyValueClient.ts"
 import * as Server from "../../../src/server/Server.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import { directory } from "../../cli/titan.ts"
 import { json, send } from "../../layers/httpRequests.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import { asOperator, withTokens } from "../singleServer.ts"
 
 const single = Effect.gen(function*() {
   const path = yield* directory
   const url = `http://127.0.0.1:${yield* freePorts(1)}`
-  return { id: "n1", peers: { n1: url }, directory: join(path, "n1"), path, url }
+  return { id: "n1", peers: { n1: url }, directory: join(path, "n1"), ...yield* withTokens, url }
 })
 
 const text = HttpServerResponse.text
@@ -46,21 +45,22 @@ const orders = HttpApiBuilder.group(Shop, "orders", (handlers) =>
 describe("the routes of a program", () => {
   it.live("take precedence at /ui, where the dashboard is otherwise", () =>
     Effect.gen(function*() {
-      const { path: _, url, ...options } = yield* single
+      const { url, ...options } = yield* single
       yield* Layer.build(Server.layer({ ...options, routes: HttpRouter.add("GET", "/ui/dashboard.js", text("mine")) }))
       assert.strictEqual((yield* send(`${url}/ui/dashboard.js`)).body.toString(), "mine")
       assert.strictEqual((yield* send(`${url}/mine`)).status, 404)
-      const status = yield* send(`${url}/ui/v1/status`)
+      const status = yield* send(`${url}/ui/v1/status`, "GET", undefined, asOperator)
       assert.deepStrictEqual([status.status, (json(status) as { readonly id: string }).id], [200, "n1"])
-      const refused = yield* send(`${url}/ui/v1/status`, "GET", undefined, { origin: "https://shop.example" })
+      const refused = yield* send(`${url}/ui/v1/status`, "GET", undefined, {
+        ...asOperator,
+        origin: "https://shop.example"
+      })
       assert.strictEqual(refused.status, 403)
     }))
 
   it.live("have their own tokens and middleware, and Titan's routes keep theirs", () =>
     Effect.gen(function*() {
-      const { path, url, ...options } = yield* single
-      const tokens = join(path, "tokens")
-      writeFileSync(tokens, `${Tokens.create("alice", "read").line}\n`, { mode: 0o600 })
+      const { url, ...options } = yield* single
       const marked = HttpRouter.middleware(Effect.map(HttpServerResponse.setHeader("x-mine", "yes")), { global: true })
       const routes = Layer.mergeAll(marked, HttpRouter.add("POST", "/mine", text("mine")))
       const program = Effect.gen(function*() {
@@ -76,12 +76,12 @@ describe("the routes of a program", () => {
           "no escape leads to Titan's routes"
         )
       })
-      yield* Effect.provide(program, Server.layer({ ...options, tokens, routes }))
+      yield* Effect.provide(program, Server.layer({ ...options, routes }))
     }))
 
   it.live("can be an HttpApi, whose handlers answer with Titan's errors", () =>
     Effect.gen(function*() {
-      const { path: _, url, ...options } = yield* single
+      const { url, ...options } = yield* single
       const program = Effect.gen(function*() {
         assert.isNumber(json(yield* send(`${url}/orders/7`)))
         const refused = yield* send(`${url}/orders/7`)
@@ -94,7 +94,7 @@ describe("the routes of a program", () => {
 
   it.live("must not have a path of Titan, also with a prefix", () =>
     Effect.gen(function*() {
-      const { path: _, url: __, ...options } = yield* single
+      const { url: _, ...options } = yield* single
       const routes = Layer.mergeAll(
         HttpRouter.add("GET", "/metrics", text("mine")),
         HttpRouter.addAll([HttpRouter.route("GET", "/orders", text("mine"))], { prefix: "/v1" }),

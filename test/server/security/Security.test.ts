@@ -92,12 +92,17 @@ describe("the listen address", () => {
       })
     ))
 
-  it.live("may be any address with TLS, which logs a warning unless there are tokens", () =>
+  it.live("may be any address with TLS and tokens, but not with TLS alone", () =>
     withLog((lines) =>
       Effect.gen(function*() {
         const { given, path, write } = yield* set
-        yield* Security.open(clusterOf("0.0.0.0:7101", true), given)
-        assert.include((yield* warningsIn(lines)).join(), "--tokens is not set")
+        const withEtcd = { ...clusterOf("127.0.0.1:7101", true), etcd: { host: "0.0.0.0", port: 2379 } }
+        for (const allowPlaintext of [false, true]) {
+          const own = yield* refusalOf(Security.open(clusterOf("0.0.0.0:7101", true), { ...given, allowPlaintext }))
+          assert.match(own.message, /^--listen 0\.0\.0\.0:7101: .* Give --tokens/)
+          const etcd = yield* refusalOf(Security.open(withEtcd, { ...given, allowPlaintext }))
+          assert.match(etcd.message, /^--etcd-listen 0\.0\.0\.0:2379: .* Give --tokens/)
+        }
         write("tokens", `${Tokens.create("a", "read").line}\n`)
         const { tls, tokens } = yield* Security.open(clusterOf("0.0.0.0:7101", true), {
           ...given,
@@ -313,22 +318,40 @@ describe("TLS and token files that change while a server runs", () => {
       })
     ))
 
-  it.effect("cause a warning if a token's line has lost its last right", () =>
-    withLog((lines) =>
-      Effect.gen(function*() {
-        const { path, write } = yield* set
-        const root = Tokens.create("root", "admin")
-        const shop = Tokens.create("shop", "write")
-        write("tokens", `${root.line}\n${shop.line} write:shop/\n`)
-        const { follow } = yield* Security.open(clusterOf("127.0.0.1:7101"), { tokens: path("tokens") })
-        yield* Effect.forkScoped(follow, { startImmediately: true })
-        write("tokens", `${root.line}\n${shop.line}\n`)
-        process.emit("SIGHUP", "SIGHUP")
-        const { level, text } = yield* line(lines, "the line of the token", "the tokens were read again")
-        assert.strictEqual(level, "Warn")
-        assert.include(text, "shop no longer lists rights, so it has the role write for all data")
-      })
-    ))
+  it.effect.each(
+    [
+      ["has lost its last right", Tokens.create("shop", "write", { only: ["shop/"] }), / write:shop\/$/, ""],
+      ["has a prefix beside its star", Tokens.create("shop", "write"), /$/, " write:shop/"],
+      ["limits the role admin", Tokens.create("shop", "admin"), /$/, " write:shop/"]
+    ] as const
+  )(
+    "revoke a token at a reload, and stop a start, if its line %s",
+    ([, shop, from, to]) =>
+      withLog((lines) =>
+        Effect.gen(function*() {
+          const { path, write } = yield* set
+          const root = Tokens.create("root", "admin")
+          write("tokens", `${root.line}\n${shop.line}\n`)
+          const open = Security.open(clusterOf("127.0.0.1:7101"), { tokens: path("tokens") })
+          const { follow, tokens } = yield* open
+          const before = tokens?.grants() ?? []
+          yield* Effect.forkScoped(follow, { startImmediately: true })
+          write("tokens", `${root.line}\n${shop.line.replace(from, to)}\n`)
+          process.emit("SIGHUP", "SIGHUP")
+          const { level } = yield* line(
+            lines,
+            "the token of an invalid line",
+            "cannot reload",
+            "the tokens were read again"
+          )
+          assert.strictEqual(level, "Error")
+          yield* line(lines, "the tokens were read again")
+          assert.deepStrictEqual(before.map((grant) => grant.isRevoked()), [false, true])
+          assert.isUndefined(tokens?.grantOf(`Bearer ${shop.token}`))
+          assert.include((yield* refusalOf(open)).message, "line 2: ")
+        })
+      )
+  )
 
   it.effect("are not confused with a token or its line, and the error quotes neither", () =>
     Effect.gen(function*() {

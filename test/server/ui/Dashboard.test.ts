@@ -50,7 +50,7 @@ it.live("tells a limited token its rights, and only its own databases, also just
     const whole = yield* read
     assert.include(whole.text, "secret")
     assert.isNotEmpty(whole.timeline)
-    tokens.replace(tokensOf(`${line} write:shop/ read:database:stock`))
+    tokens.replace(tokensOf(line.replace("write:*", "write:shop/ read:database:stock")))
     const { access, text, timeline, view } = yield* read
     assert.notInclude(text, "secret")
     assert.isEmpty(timeline)
@@ -65,7 +65,9 @@ it.live("lists and changes only the queues and scheduled jobs of a limited token
     const directory = yield* Titan.directory
     const { line, token } = Tokens.create("shop", "write")
     const tokens = join(directory, "tokens")
-    writeFileSync(tokens, `${line} write:queue:emails read:queue:audit write:cron:report`, { mode: 0o600 })
+    writeFileSync(tokens, line.replace("write:*", "write:queue:emails read:queue:audit write:cron:report"), {
+      mode: 0o600
+    })
     const titan = yield* Effect.acquireRelease(
       Effect.promise(() => serve({ id: "n1", peers: { n1: url }, directory: join(directory, "n1"), tokens })),
       (started) => Effect.promise(() => started.close())

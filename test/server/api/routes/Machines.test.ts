@@ -240,10 +240,10 @@ it.live("each of three servers answers with the rights of the caller's token", (
       admin: Tokens.create("admin", "admin"),
       writer: Tokens.create("writer", "write"),
       reader: Tokens.create("reader", "read"),
-      team: Tokens.create("team", "write")
+      team: Tokens.create("team", "write", { only: ["machine:till"] })
     }
     const tokens = join(root, "tokens")
-    const lines = Object.values(made).map((one) => one === made.team ? `${one.line} write:machine:till` : one.line)
+    const lines = Object.values(made).map((one) => one.line)
     writeFileSync(tokens, lines.join("\n"), { mode: 0o600 })
     const machines = { shop: ShopLive, till: TillLive }
     yield* Effect.forEach(

@@ -110,7 +110,7 @@ describe("a limited token at the etcd port", () => {
 describe("the call of a limited token", () => {
   const { line, token } = Tokens.create("shop", "write")
   const entriesWith = (rights: string) => {
-    const entries = Tokens.parse(`${line} ${rights}`)
+    const entries = Tokens.parse(line.replace("write:*", rights))
     return "problem" in entries ? assert.fail(entries.problem) : entries
   }
   const header = (name: string) => name === "token" ? token : undefined
