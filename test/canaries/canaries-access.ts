@@ -219,6 +219,39 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /is accessible only to its own user/
   },
   {
+    id: "K3f",
+    rule: "access",
+    bug: "a server with TLS and no tokens listens on any address",
+    file: "src/server/security/Security.ts",
+    find: "if (hasTls) {",
+    replace: "if (false) {",
+    caughtBy: "tests",
+    tests: security,
+    property: /but not with TLS alone/
+  },
+  {
+    id: "K3g",
+    rule: "access",
+    bug: "a visitor of a shared port without TLS gets a connection for servers",
+    file: "src/server/ports/SharedPort.ts",
+    find: "? Effect.succeed(closed) : route",
+    replace: "? route : route",
+    caughtBy: "tests",
+    tests: ["test/server/ports/SharedPort.test.ts"],
+    property: /closes \/raft/
+  },
+  {
+    id: "K3h",
+    rule: "access",
+    bug: "a reload keeps the former rights of a token whose line has lost its last right",
+    file: "src/server/security/Security.ts",
+    find: "load: reloadTokens(path, parse)",
+    replace: "load: loadTokens(path, parse)",
+    caughtBy: "tests",
+    tests: security,
+    property: /revoke a token at a reload/
+  },
+  {
     id: "K4a",
     rule: "access",
     bug: "a web page can write with a simple request, which browsers send without asking",
