@@ -232,14 +232,59 @@ describe("a step of a workflow", () => {
     const caught: Array<unknown> = []
     void jobs.workflow(async (_, job) => {
       const error = await job.step("card", decline(seen), { attempts: 1 }).catch((thrown) => thrown)
-      caught.push([error instanceof CardError, error.constructor.name, error.message, error.token])
+      caught.push([error instanceof Error, error.constructor.name, error.message, error.token])
       if (caught.length === 1) throw new Error("no connection")
       if (caught.length === 2) throw new RetryLater({ delay: 1000 })
     }, { errors: isListed ? [CardError] : [] })
     await jobs.run(1)
-    assert.deepStrictEqual(caught, Array.from({ length: 3 }, () => [isListed, "CardError", "try 1", "<redacted>"]))
-    assert.lengthOf(warnings.filter((line) => line.includes("without its class CardError")), isListed ? 0 : 1)
+    assert.deepStrictEqual(caught, Array.from({ length: 3 }, () => [true, "CardError", "try 1", "<redacted>"]))
+    assert.deepStrictEqual(warnings, [])
   })
+
+  it("fails its job if the handler tests for a class that is not listed, and goes on once it is", async () => {
+    class ShopError extends Error {}
+    class OutOfStock extends ShopError {}
+    class OtherError extends ShopError {}
+    const { jobs, seen } = await start()
+    const handler = async (_: unknown, job: WorkflowJob) => {
+      const ship = () => Promise.reject(new OutOfStock(`try ${seen.push("ship")}`))
+      const error = await job.step("ship", ship, { attempts: 1 }).catch((thrown) => thrown)
+      if (error instanceof OtherError) return "other"
+      await job.step("refund", () => seen.push("refund"))
+      const next = error instanceof ShopError ? "apologize" : "report"
+      await job.step(next, () => seen.push(next))
+      return next
+    }
+    const stop = new AbortController()
+    void jobs.workflow(handler, { signal: stop.signal }).catch(() => {})
+    assert.include(await failure(jobs.run(1, { id: "a" })), "give the worker the option errors: [ShopError]")
+    assert.deepStrictEqual(seen, ["ship", "refund"])
+    assert.isFalse(new Error() instanceof ShopError)
+    stop.abort()
+    void jobs.workflow(handler, { errors: [ShopError] })
+    await jobs.retry("a")
+    assert.strictEqual(await jobs.result("a"), "apologize")
+    assert.deepStrictEqual(seen, ["ship", "refund", "apologize"])
+  })
+
+  it.each(["forgets it", "catches its error", "catches the error of a parallel step"])(
+    "fails its job only if the handler has seen no error; the handler %s",
+    async (how) => {
+      const { jobs, seen, titan } = await start()
+      void jobs.workflow(async (_, job) => {
+        const charge = job.step("charge", decline(seen), { attempts: 1 })
+        if (how === "catches its error") void charge.catch(() => {})
+        if (how.includes("parallel")) await job.step("reserve", decline(seen), { attempts: 1 }).catch(() => {})
+        await job.step("slow", () => titan.clock.sleep(500))
+        return "done"
+      })
+      if (how !== "forgets it") return assert.strictEqual(await jobs.run(1), "done")
+      assert.include(
+        await failure(jobs.run(1)),
+        "step \"charge\" has failed, but the handler has never awaited it: try 1"
+      )
+    }
+  )
 
   it("retries inside of another step, with the options of that step, and again after `retry`", async () => {
     const { jobs, seen } = await start()

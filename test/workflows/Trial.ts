@@ -222,6 +222,6 @@ export class Trial {
     const Thrown = throws === undefined ? Error : errorClasses[throws]
     const error = Object.assign(new Thrown(text), { name: "CardError", code: 51 })
     // No run may see a class that later runs could not restore.
-    return { text: errorText(error).replace("Unlisted", "Error"), error }
+    return { text: errorText(error), error }
   }
 }

@@ -166,10 +166,10 @@ class Unlisted extends Error {}
 
 export const errorClasses = { Listed, Unlisted, RangeError }
 
-/** Describes an error by its stored parts, and by its class. */
+/** Describes an error by its stored parts, and by its class unless a worker lacks that. */
 export const errorText = (error: unknown): string => {
   const { code, message, name } = error as CardError
-  const known = Object.values(errorClasses).find((one) => error instanceof one) ?? Error
+  const known = [Listed, RangeError].find((one) => error instanceof one) ?? Error
   return `${known.name} ${name} ${code}: ${message}`
 }
 

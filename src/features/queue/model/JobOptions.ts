@@ -171,7 +171,7 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
    * | part of an error | the handler gets it |
    * | --- | --- |
    * | name, message, cause, other fields, and nested numbers such as `response.status` | up to 16 KiB in all |
-   * | class | if it is built in, comes from Titan, or is listed: `queue.workflow(handler, { errors: [CardError] })`. Effect's `catchTag` needs none |
+   * | class | if it is built in, comes from Titan, or is listed: `queue.workflow(handler, { errors: [CardError] })`. Effect's `catchTag` needs none. A workflow that tests for another class fails |
    * | nested texts, such as `response.data.code` | if its class is listed, or it has a `_tag` |
    * | texts that are not enumerable, or that `toJSON` hides | if its class is listed |
    * | fields such as `token`, `request` or `headers`, and instances of other classes | never, so decide inside the step |

@@ -1,8 +1,12 @@
 /** Ends a *run*, one execution of a job's handler, and waits for its unfinished steps. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { messageOf } from "../../../../support/Properties.ts"
 import { overlapMs, unfinishedMs } from "../../model/Limits.ts"
 import { released } from "../HeldJobs.ts"
+import { Unrecoverable } from "../JobErrors.ts"
+import { afterFailure } from "../RetryBackoff.ts"
 import type { JobSteps } from "./calls/JobSteps.ts"
 import type { Restore } from "./order/Failures.ts"
 
@@ -35,6 +39,24 @@ const warnOfIgnored = (run: JobSteps): Effect.Effect<void> =>
   }, { discard: true })
 
 /**
+ * Fails a workflow whose handler has returned without seeing that a step has failed, as after a
+ * forgotten `await`. A handler that has got the error of another step may skip parallel ones on
+ * purpose, so its job completes.
+ */
+const failIfUnaware = Effect.fnUntraced(function*(run: JobSteps) {
+  const ignored = run.host.ignored()
+  const [first] = run.failed
+  if (!run.rules.hidesOwnErrors || first === undefined || ![...run.failed.keys()].every((one) => ignored.has(one))) {
+    return
+  }
+  const [error, name] = first
+  const problem = `step ${JSON.stringify(name)} has failed, but the handler has never awaited it: ${messageOf(error)}. `
+    + "Await the step, or give it a catch if the job may complete without it"
+  run.suspension = yield* afterFailure(run.queue, run.job.header, run.options, Cause.fail(new Unrecoverable(problem)))
+  run.hasFailed = true
+})
+
+/**
  * Finishes a run. It gives the steps that still run some time to end (`drain`), and aborts the
  * remaining ones if the run has failed, is stuck, or has released its job. `exit` is the handler's
  * result, or `undefined` if the handler was interrupted.
@@ -56,7 +78,8 @@ export const endSteps = Effect.fnUntraced(
     if (runsAgain && !run.isDrained.isOpen()) run.host.abort()
     run.hasEnded.openUnsafe()
     if (run.pausesInWorker) run.worker.slots.end(run.job)
-    if (isOwnEnd) yield* warnOfIgnored(run)
+    if (isOwnEnd && cause === undefined) yield* failIfUnaware(run)
+    if (isOwnEnd && !run.hasFailed) yield* warnOfIgnored(run)
     if (runsAgain || run.suspension !== undefined) run.journal.keep()
   }
 )

@@ -80,6 +80,18 @@ describe("the history of a job", () => {
       assert.notInclude(lines.join(), "stored error")
     }))
 
+  it.effect("gets no further step from a workflow that tests for an error's class without listing it", () =>
+    Effect.gen(function*() {
+      class Declined extends Data.TaggedError("Declined") {}
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(jobs.workflow(Effect.fnUntraced(function*(_, job) {
+        const error = yield* Effect.flip(job.step("card", Effect.fail(new Declined()), { attempts: 1 }))
+        yield* job.step("next", note(error instanceof Declined ? "remind" : "cancel"))
+      })))
+      assert.include((yield* Effect.flip(run(jobs.run("")))).message, "errors: [Declined]")
+      assert.deepStrictEqual(seen, [])
+    }))
+
   it.effect("uses up the attempts if it can't reopen an error", () =>
     Effect.gen(function*() {
       const { jobs, seen } = yield* start

@@ -9,6 +9,8 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { Ending, HeldJob } from "../../HeldJobs.ts"
+import { Unrecoverable } from "../../JobErrors.ts"
+import * as ClassTests from "../records/ClassTests.ts"
 import { ErrorCopy } from "../records/ErrorCopy.ts"
 import { type Entry, type Failure, reopenedRecords } from "../records/History.ts"
 import type { StepError, StepJournal } from "../records/StepJournal.ts"
@@ -27,6 +29,8 @@ export interface RunOfFailures {
   readonly title: string
   readonly host: { readonly ignored: () => ReadonlySet<unknown> }
   suspension: Ending | undefined
+  /** Ends the attempt as if the handler had failed with `cause`. */
+  fail(cause: Cause.Cause<unknown>): Effect.Effect<never>
 }
 
 /**
@@ -94,6 +98,7 @@ export class FinalFailures implements Failures {
 
   store(call: Call, cause: Cause.Cause<unknown>, more: Partial<Failure> = {}): Effect.Effect<never, StepError> {
     const failure: Failure = { ...failureOf(this.#run, this.#scope, call, cause), ...more, isFinal: true }
+    ClassTests.prepare(Cause.squash(cause), this.#run.worker.steps.errors)
     const path = this.#run.journal.newPath("failed")
     const text = JSON.stringify(failure)
     const give = () => this.replay({ path, position: Infinity }, JSON.parse(text))
@@ -107,11 +112,23 @@ export class FinalFailures implements Failures {
     const isFollowed = (): boolean => this.#sequencer.callCount > callCount || (timeline?.lastBegunAt ?? 0) > position
     const error = Cause.squash(cause)
     this.#given.push({ path, failure, error, isFollowed })
+    ClassTests.watch(error, failure.error, (className) => this.#refuseTest(className))
     // Don't warn about an error with a `_tag`, because programs can recognize it without its class.
-    const warning = missingClass === undefined || "_tag" in propertiesOf(error) ? Effect.void : steps.warnOnce(
+    const isSafe = missingClass === undefined || ClassTests.isPrepared(missingClass) || "_tag" in propertiesOf(error)
+    const warning = isSafe ? Effect.void : steps.warnOnce(
       `gets the error of a step without its class ${missingClass}, so instanceof is false for it; list the class in the worker's option errors`
     )
     return Effect.andThen(warning, Effect.failCause(cause as Cause.Cause<never>))
+  }
+
+  /**
+   * Fails the job before its handler makes another call. Letting it go on in the right branch is
+   * not enough, because a replay in another process would take the other one.
+   */
+  #refuseTest(className: string): void {
+    const problem = `the handler tests the error of a step with instanceof ${className}, but gets a copy without `
+      + `that class; give the worker the option errors: [${className}], and retry the job`
+    Effect.runFork(this.#run.fail(Cause.fail(new Unrecoverable(problem))))
   }
 
   isStored(cause: Cause.Cause<unknown>): boolean {

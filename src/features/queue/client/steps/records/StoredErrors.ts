@@ -78,7 +78,8 @@ const ofEffect: Readonly<Record<string, ErrorClass>> = {
 
 const standard: ReadonlyMap<string, ErrorClass> = new Map(Object.entries({ ...builtIn, ...ofEffect }))
 
-const nameOf = (prototype: object): string =>
+/** Returns the name under which the class with this prototype is stored. */
+export const nameOf = (prototype: object): string =>
   ErrorIdentity.nameOf(prototype) ?? Object.keys(ofEffect).find((name) => ofEffect[name]?.prototype === prototype)
     ?? String(prototype.constructor.name).slice(0, 100)
 
@@ -86,7 +87,7 @@ const nameOf = (prototype: object): string =>
 export const classOf = (name: string, listed: ReadonlyArray<ErrorClass>): ErrorClass | undefined =>
   listed.find((one) => nameOf(one.prototype) === name) ?? ErrorIdentity.classOf(name) ?? standard.get(name)
 
-const prototypesOf = (value: object): ReadonlyArray<object> => {
+export const prototypesOf = (value: object): ReadonlyArray<object> => {
   const all: Array<object> = []
   for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) all.push(above)
   return all.slice(0, -1)
