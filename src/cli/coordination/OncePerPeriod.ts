@@ -20,6 +20,7 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import { isPassing, pauses, untilAnswered } from "../../services/retries/Retry.ts"
 import { duration } from "../../services/text/Wording.ts"
 import { bootMs } from "../../services/time/BootClock.ts"
+import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as SignalRelay from "./child/SignalRelay.ts"
 
@@ -96,6 +97,18 @@ const warnOfRepetition = (reason: string): Effect.Effect<void> =>
   )
 
 /**
+ * The error for a machine whose cron may mean another period than the leader's clock shows. Nobody
+ * can tell which of the clocks is right, so running the command could repeat it.
+ */
+const wrongClock = (aheadMs: number): CommandFailed =>
+  new CommandFailed({
+    exitCode: failed,
+    message: `the command was not run, because the clock of this machine is ${duration(Math.abs(aheadMs))} ${
+      aheadMs > 0 ? "ahead of" : "behind"
+    } the clock of the cluster's leader, so --once-per can't tell whether it is due; set both clocks, for example by NTP`
+  })
+
+/**
  * Runs `work` and records that it has ended. If a command that was called in the same period has
  * already ended under this lock, it skips `work` and returns the exit code 0. If a machine dies
  * before its command has ended, there is no record, so the next machine runs the command again.
@@ -106,14 +119,7 @@ const warnOfRepetition = (reason: string): Effect.Effect<void> =>
 export const runIn = <E, R>(held: Held, call: Call, work: Effect.Effect<number, E, R>) =>
   Effect.gen(function*() {
     const { aheadMs, periodMs } = call
-    if (Math.abs(aheadMs) >= periodMs / 2) {
-      yield* StandardError.warn(
-        `the clock of this machine is ${duration(Math.abs(aheadMs))} ${
-          aheadMs > 0 ? "ahead of" : "behind"
-        } the clock of the cluster's leader, so --once-per is ignored and the command runs; set both clocks, for example by NTP`
-      )
-      return yield* whileHeld(held, work)
-    }
+    if (Math.abs(aheadMs) >= periodMs / 2) return yield* wrongClock(aheadMs)
     const found = yield* whileHeld(held, untilAnswered(held.store.get(runKey(held))))
     if (Option.isSome(found) && isSamePeriod(new TextDecoder().decode(found.value.value), call)) return 0
     const exitCode = yield* whileHeld(held, work)

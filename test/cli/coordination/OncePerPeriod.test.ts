@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
-import * as TestConsole from "effect/testing/TestConsole"
 import { type Call, formatRecord, isSamePeriod, oncePer, runIn } from "../../../src/cli/coordination/OncePerPeriod.ts"
 import * as Lock from "../../../src/features/coordination/Lock.ts"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
@@ -114,7 +113,7 @@ describe("titan lock --once-per", () => {
     assert.isFalse(isSamePeriod(`${periodOf(call) + 24}`, call))
   })
 
-  it.effect("uses the leader's clock, and runs the command where the clock is wrong", () =>
+  it.effect("uses the leader's clock, and refuses the command where the clock is wrong", () =>
     Effect.gen(function*() {
       const { ask, start } = yield* Copies.make({ size: 1 })
       const runs: Array<string> = []
@@ -123,14 +122,16 @@ describe("titan lock --once-per", () => {
           oncePer(60_000, 10_000),
           (once) => once("a", () => Effect.as(Effect.sync(() => runs.push(name)), 0), { ttl: 10_000 })
         )
-      yield* start(job("a day ahead"), 24 * hourMs)
+      const errors: Array<string> = []
+      const noteError = ({ message }: Error) => Effect.sync(() => errors.push(message))
+      yield* start(Effect.catch(job("a day ahead"), noteError), 24 * hourMs)
       yield* TestClock.adjust("2 seconds")
       yield* start(job("20 seconds behind"), -20_000)
       yield* TestClock.adjust("2 seconds")
       yield* ask(job("right"))
       yield* TestClock.adjust("55 seconds")
       yield* ask(job("the next minute"))
-      assert.deepStrictEqual(runs, ["a day ahead", "20 seconds behind", "the next minute"])
-      assert.match((yield* TestConsole.errorLines).join(""), /^titan: warning: .* is 24 h ahead of .*NTP$/)
-    }).pipe(Effect.provide(TestConsole.layer)))
+      assert.deepStrictEqual(runs, ["20 seconds behind", "the next minute"])
+      assert.match(errors.join(), /^the command was not run, .* is 24 h ahead of .*NTP$/)
+    }))
 })
