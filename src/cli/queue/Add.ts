@@ -155,9 +155,8 @@ const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.Add
 
 const add = Effect.fnUntraced(function*(flags: Flags) {
   const { groupLimit, ...options } = yield* Options.parseJobFlags(flags.options)
-  // This is only a warning, because an error would break existing scripts that pass the flag.
   if (groupLimit !== undefined && groupLimit > 0 && options.group === undefined) {
-    yield* StandardError.warn("--group-limit has no effect without --group; to limit a worker, use --concurrency")
+    return yield* usageError("--group-limit needs --group; to limit a worker, use --concurrency")
   }
   if (flags.lines) return yield* addLines(flags, options, groupLimit)
   const payload = yield* readPayload(flags)

@@ -86,14 +86,14 @@ describe("titan queue", () => {
       assert.strictEqual((yield* watch.ended).code, 0)
     }).pipe(Effect.scoped), 30_000)
 
-  it.live("warns that --group-limit has no effect without --group, and adds the job", () =>
+  it.live("refuses --group-limit without --group, because it would limit nothing", () =>
     Effect.gen(function*() {
       const { titan } = yield* sharedServer
       const add = (...flags: ReadonlyArray<string>) => titan("queue", "add", "b", "x", "--group-limit", "2", ...flags)
       assert.deepInclude(yield* add("--id", "one"), {
-        code: 0,
-        stdout: "one",
-        stderr: "titan: warning: --group-limit has no effect without --group; to limit a worker, use --concurrency"
+        code: 2,
+        stdout: "",
+        stderr: "titan: --group-limit needs --group; to limit a worker, use --concurrency"
       })
       assert.deepInclude(yield* add("--id", "two", "--group", "ada"), { code: 0, stdout: "two", stderr: "" })
     }).pipe(Effect.scoped), 30_000)
