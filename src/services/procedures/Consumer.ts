@@ -101,7 +101,9 @@ const serve = Effect.fnUntraced(function*<R>(
   const hooks = hosted?.machine.nodeHooks?.delivery
   if (hosted === undefined || hooks === undefined) {
     const advice = machine === undefined ? "remove alone: true" : "serve the machine, or give its client alone: true"
-    return yield* Effect.andThen(Effect.logWarning(`this server lacks the consumer's machine; ${advice}`), Effect.never)
+    const problem = `the consumer ${name} would get no events, because this server lacks its machine; ${advice}`
+    // `fork` passes the defect on. A test cluster doesn't, since its nodes can get the machine later.
+    return yield* Effect.andThen(Effect.logError(problem), Effect.die(new TypeError(problem)))
   }
   const consumer = yield* hooks.consumers.local.add({ name, start, version })
   const parts = {
@@ -139,11 +141,12 @@ export const fork = Effect.fnUntraced(function*<R>(
   if (names.has(id)) return yield* Effect.die(new TypeError(`two consumers are named ${name}; rename one`))
   running.set(onEachNode, names.add(id))
   yield* Effect.addFinalizer(() => Effect.sync(() => names.delete(id)))
-  yield* onEachNode((node) => serve(host, consumer, node)).pipe(
+  const fiber = yield* onEachNode((node) => serve(host, consumer, node)).pipe(
     Effect.provideService(IsInHandler, true),
     Effect.annotateLogs(machine === undefined ? { consumer: name } : { machine, consumer: name }),
     // Start at once, so that the leader knows the consumer before the program's first command. A
     // consumer with `start: "now"` would otherwise miss the events of that command.
     Effect.forkScoped({ startImmediately: true })
   )
+  yield* fiber.pollUnsafe() ?? Effect.void
 })

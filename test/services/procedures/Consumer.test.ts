@@ -226,6 +226,25 @@ describe("a consumer", () => {
       assert.deepStrictEqual(mail.got, ["a"])
     }))
 
+  it.effect("is refused by a server that lacks its machine", () =>
+    Effect.gen(function*() {
+      const node = RaftNode.layer({ configuration: ofVoters(["n1"]) }).pipe(Layer.provide([
+        TillLive.layer,
+        TransportMemory.layer({ id: "n1", network: TransportMemory.makeNetwork({ seed: 1 }) }),
+        StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) })
+      ]))
+      const outcome = yield* Till.layerConsumer("mail", { start: "oldest" }, receiver().send).pipe(
+        Layer.provide(Till.layerClient()),
+        Layer.provide(RaftClient.layerNode()),
+        Layer.provide(node),
+        Layer.build,
+        Effect.as("started"),
+        Effect.catchDefect((defect) => Effect.succeed(String(defect))),
+        Effect.provide(quiet)
+      )
+      assert.match(outcome, /the consumer mail would get no events.* give its client alone: true$/)
+    }))
+
   it.effect("begins once every server has its level", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.TestCluster
