@@ -33,11 +33,8 @@ const toolNames: ReadonlySet<string> = new Set([
   "node_modules"
 ])
 
-/**
- * Common names of a package's output folder. Only some builds empty these folders, so data in them
- * causes a warning instead of an error.
- */
-const outputNames: ReadonlySet<string> = new Set(["build", "dist", "out"])
+/** Folder names that belong to tools if they are beside a `package.json`. */
+const packageNames: ReadonlySet<string> = new Set([".cache", "build", "dist", "out"])
 
 type Risk = "Certain" | "Possible"
 
@@ -46,8 +43,8 @@ const riskOf = (folder: string): Risk | undefined => {
   const has = (...parts: ReadonlyArray<string>): boolean => existsSync(Path.join(folder, ...parts))
   // Recognize the build folder of Next.js by these two files, because its name can be configured.
   if (toolNames.has(name) || (has("BUILD_ID") && has("required-server-files.json"))) return "Certain"
-  if (name === ".cache") return has("..", "package.json") ? "Certain" : "Possible"
-  return outputNames.has(name) && has("..", "package.json") ? "Possible" : undefined
+  if (packageNames.has(name) && has("..", "package.json")) return "Certain"
+  return name === ".cache" ? "Possible" : undefined
 }
 
 /** Returns `path` and the folders above it, the outermost first. */
