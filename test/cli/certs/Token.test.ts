@@ -60,6 +60,8 @@ describe("titan token new --only", () => {
         [only("shop/,queue:a"), "a space or a comma"],
         [only("queues:a"), "must be one of prefix, queue"],
         [only("*", "shop/"), "write:* covers all data, so the other rights limit nothing"],
+        [only("shop/", "read:emails"), "write read:prefix:emails. Otherwise write read:emails/"],
+        [only("_titan/"), "covers the queues, locks and jobs of all teams"],
         [only("admin:shop/"), "the token's role is write"],
         [only(...Array.from({ length: 65 }, (_, i) => `${i}/`)), "at most 64 rights"]
       ]
@@ -79,15 +81,14 @@ describe("titan token new --only", () => {
       assert.throws(() => Tokens.create("a", "admin", { only: ["a/"] }), /admin can't be limited/)
     }))
 
-  it.live("warns of a prefix without its slash, and of one that covers all queues", () =>
+  it.live("takes a prefix that ends in a separator or has one, and any after `prefix:`", () =>
     Effect.gen(function*() {
       const path = join(yield* Titan.directory, "tokens")
-      const rights = only("shop/", "shop/key", "shop-", "read:prefix:a", "queue:a", "read:emails", "_titan/")
+      const rights = only("shop/", "shop/key", "shop-", "read:prefix:a", "queue:a", "prefix:_titan/")
       const { code, stderr, stdout } = yield* create(path, ...rights)
       assert.strictEqual(code, 0)
       assert.match(stdout, /^titan_\S+\s*$/)
-      assert.deepStrictEqual(stderr.match(/(?<=warning: --only )\S+/g), ["read:emails", "_titan/"])
-      assert.include(stderr, "If you mean emails/ or queue:emails")
+      assert.strictEqual(stderr, "")
     }))
 })
 
