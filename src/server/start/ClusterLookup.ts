@@ -132,6 +132,27 @@ const checkName = Effect.fnUntraced(function*(directory: string, givenName: stri
   }
 })
 
+/**
+ * Fails if this server has begun a cluster itself, as in a first start without `join`, and is now
+ * told to join another one. It would otherwise be ready, and keep its clients' writes apart from
+ * that cluster. A server that has joined is not checked, because its `join` may be long outdated.
+ */
+const checkJoin = Effect.fnUntraced(function*<E>({ cluster, credentials, directory }: Options<E>, clusterId: string) {
+  if (cluster.begins._tag === "Bootstrap" || (yield* ClusterName.read(directory)) === undefined) return
+  const security = yield* Effect.orElseSucceed(credentials, (): Security => ({}))
+  const ids = yield* Effect.forEach(cluster.begins.servers, (server) => Join.clusterAt(server, security), {
+    concurrency: "unbounded"
+  })
+  const other = ids.find((one) => one !== undefined)
+  if (other === undefined || ids.includes(clusterId)) return
+  const join = (yield* SettingNames)("join")
+  return yield* new ServerError({
+    reason: "Directory",
+    message: `${directory} holds the data of cluster ${clusterId}, but the servers of ${join} belong to ${other}. ` +
+      `Nothing was changed. To join them, start this server with an empty data directory; otherwise leave out ${join}`
+  })
+})
+
 /** Logs that the server is new. Otherwise a misspelled `--data-dir` would look like data loss. */
 const reportNew = (id: NodeId, directory: string) =>
   Effect.annotateLogs(Effect.logInfo(`${resolve(directory)} has no data yet: this is a new server`), { node: id })
@@ -152,6 +173,7 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
   const identity = yield* identityIn(directory, id)
   if (identity !== undefined && !identity.isCorrectable) {
     yield* checkName(directory, givenName)
+    yield* checkJoin(options, identity.clusterId)
     return { clusterId: identity.clusterId, isNew: false }
   }
   const report = identity === undefined ? reportNew(id, directory) : Effect.void

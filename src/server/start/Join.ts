@@ -31,6 +31,7 @@ class TemporaryFailure extends Data.TaggedError("TemporaryFailure")<{ readonly r
 
 const attemptMs = 8000
 const pauseMs = 500
+const lookUpMs = 2000
 
 const decodeMembers = Schema.decodeUnknownResult(Schema.fromJsonString(Api.Members))
 const decodeRefusal = Schema.decodeUnknownResult(
@@ -124,3 +125,18 @@ export const ask = Effect.fnUntraced(function*(request: Request) {
     yield* Effect.sleep(pauseMs)
   }
 })
+
+/** Returns the id of the cluster that `server` belongs to, or `undefined` if it doesn't say so soon. */
+export const clusterAt = Effect.fnUntraced(
+  function*(server: string, { tls, token }: Security) {
+    const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
+    const request = HttpClientRequest.get(`${server}/v1/members`)
+    const response = yield* client.execute(
+      token === undefined ? request : HttpClientRequest.bearerToken(request, token)
+    )
+    return Result.getOrUndefined(decodeMembers(yield* response.text))?.clusterId
+  },
+  Effect.scoped,
+  Effect.timeout(lookUpMs),
+  Effect.orElseSucceed(() => undefined)
+)

@@ -1,10 +1,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../../src/domain/Configuration.ts"
+import { serve } from "../../../src/promise.ts"
 import * as ClusterLookup from "../../../src/server/start/ClusterLookup.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
+import { directory } from "../../cli/titan.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 import { start } from "../../layers/httpRequests.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
 
 /** Returns how often a joiner asks, which gets its data after the second request. */
 const requestsOf = (keptVoters: object) =>
@@ -49,4 +52,25 @@ describe("a new server that hears no leader", () => {
     Effect.gen(function*() {
       assert.strictEqual(yield* requestsOf({}), 0)
     }))
+})
+
+describe("a server that has begun a cluster, and restarts with join", () => {
+  it.live("is refused only if another cluster answers there", () =>
+    Effect.gen(function*() {
+      const own = `http://127.0.0.1:${yield* freePorts(1)}`
+      const options = { id: "n2", peers: { n2: own }, directory: yield* directory, logLevel: "none" } as const
+      const other = FakeNode.make("n1")
+      const { url } = yield* start({ node: other })
+      const put = (more: { readonly join?: ReadonlyArray<string> }) =>
+        Effect.promise(async () => {
+          await using server = await serve({ ...options, ...more })
+          await server.put("a", "1")
+          return "started"
+        }).pipe(Effect.catchDefect((error) => Effect.succeed(String(error))))
+      assert.strictEqual(yield* put({}), "started")
+      const refusal = yield* put({ join: [url] })
+      assert.include(refusal, `but the servers of join belong to ${other.status.clusterId}`)
+      other.status = { ...other.status, clusterId: /data of cluster (\S+),/.exec(refusal)?.[1] ?? "" }
+      assert.strictEqual(yield* put({ join: [url] }), "started")
+    }), { tags: "slow" })
 })
