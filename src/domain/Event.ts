@@ -42,6 +42,14 @@ export interface Proposal {
  */
 export type ReadBy = "Round" | "Lease" | "Leader"
 
+/** Faults that followers have reported to the leader, which can't see them itself. */
+export interface Troubles {
+  /** Pairs of members of which the first can't reach the second. */
+  readonly cuts: ReadonlyArray<readonly [NodeId, NodeId]>
+  /** The members whose disk is full or hangs. */
+  readonly failingDisks: ReadonlyArray<NodeId>
+}
+
 /**
  * An event that a node handles.
  *
@@ -148,6 +156,11 @@ export type Event =
    * it changes the configuration.
    */
   | { readonly _tag: "Moved"; readonly addresses: ReadonlyMap<NodeId, string> }
+  /**
+   * The followers' reports have changed. Only a leader handles this event: it considers them when
+   * it replaces a voter (`Replacements.ts`).
+   */
+  | { readonly _tag: "TroublesReported"; readonly troubles: Troubles }
   /**
    * Requests that the leader raises the feature level, if all members support a higher one.
    * `announced` has the levels that servers have announced, including this server's own.

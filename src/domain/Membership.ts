@@ -27,6 +27,7 @@ import { majority } from "./Quorum.ts"
 import * as Replacements from "./Replacements.ts"
 import type { CatchUp } from "./Role.ts"
 import { becomeFollower } from "./RoleChange.ts"
+import * as Silences from "./Silences.ts"
 import * as Transfer from "./Transfer.ts"
 import type * as Turn from "./Turn.ts"
 
@@ -389,7 +390,7 @@ const catchUp = ({ log, role }: LeaderState, nowMs: number): CatchUp => ({
 const promote = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   const { latest } = state.configuration
   if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state
-  const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))
+  const ready = Replacements.candidates(state).find((id) => hasCaughtUp(state, id, turn.nowMs))
   if (ready === undefined) return state
   const next = Configuration.after(latest, [{ _tag: "Promote", id: ready }])
   if (typeof next === "string" || quorumLost(state, next, turn.nowMs) !== undefined) return state
@@ -398,7 +399,7 @@ const promote = (state: LeaderState, turn: Turn.Turn): LeaderState => {
 
 /** Replaces or removes a member that has been silent for too long (`Replacements.ts`). */
 export const replaceSilent = (before: LeaderState, turn: Turn.Turn): LeaderState => {
-  const state = Replacements.measureSilences(before, turn.nowMs)
+  const state = Silences.measure(before, turn.nowMs)
   if (state.settings.keepVoters === 0 || notNow(state) !== undefined) return state
   for (const changes of Replacements.dueChanges(state)) {
     const previewed = preview(state, changes, turn.nowMs)

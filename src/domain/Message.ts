@@ -3,6 +3,7 @@
  * term unless stated otherwise.
  */
 import type { Entry, EntryId, LogIndex, Term } from "./Entry.ts"
+import type { NodeId } from "./NodeId.ts"
 
 export interface RequestVote {
   readonly _tag: "RequestVote"
@@ -36,6 +37,12 @@ export interface RequestPreVoteResponse {
   readonly voteGranted: boolean
 }
 
+/** A member that has been silent for `ms` milliseconds (`Silences.ts`). */
+export interface Silence {
+  readonly id: NodeId
+  readonly ms: number
+}
+
 /**
  * Replicates entries. Without entries it is a heartbeat, and a round of heartbeats confirms reads
  * (thesis §6.4).
@@ -52,6 +59,11 @@ export interface AppendEntries {
    * knows which reads the answer confirms (rule R2).
    */
   readonly round: number
+  /**
+   * In a heartbeat of a leader with `keepVoters`: the silent members, if there are any. If a
+   * transport drops this field, another leader starts its wait for these members anew.
+   */
+  readonly silences?: ReadonlyArray<Silence>
 }
 
 /**

@@ -7,6 +7,7 @@ import * as Configuration from "./Configuration.ts"
 import { type Entry, type LogIndex, memoryBytes, sizeBytes, type Term } from "./Entry.ts"
 import { broken } from "./Invariants.ts"
 import * as Log from "./Log.ts"
+import type { AppendEntries } from "./Message.ts"
 import type { NodeId } from "./NodeId.ts"
 import { configurationsIn, type LeaderState } from "./NodeState.ts"
 import { becomeSnapshot, initial, type Progress } from "./Progress.ts"
@@ -103,14 +104,16 @@ const sendAppendEntries = (
   turn: Turn.Turn
 ): void => {
   const index = nextIndex - 1
-  Turn.send(turn, to, {
+  const message: AppendEntries = {
     _tag: "AppendEntries",
     term: state.term,
     prev: { term: termAt(state, index), index },
     entries,
     leaderCommit: state.commitIndex,
     round: state.role.round
-  })
+  }
+  const silences = entries.length === 0 ? state.silences?.members : undefined
+  Turn.send(turn, to, silences === undefined ? message : { ...message, silences })
 }
 
 /**

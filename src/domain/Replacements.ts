@@ -2,40 +2,22 @@
  * Keeps the cluster at `Settings.keepVoters` voters, if that option is set. A server that joins
  * beyond that number stays a learner, called a spare. The leader gives a spare the place of a voter
  * that has been silent for `replaceAfterMs`, and removes a learner that has been silent for as
- * long.
+ * long. `Silences.ts` measures those times.
  *
  * This file says which changes are due. `Membership.ts` makes them, with the same checks as for an
  * operator's changes. No voter is removed without a replacement.
  */
-import * as Configuration from "./Configuration.ts"
+import type * as Configuration from "./Configuration.ts"
 import type { NodeId } from "./NodeId.ts"
 import { hasDiverged, type LeaderState, type NodeState } from "./NodeState.ts"
-
-/**
- * Updates for how long each member has been silent. Called when a heartbeat is due. If the leader's
- * own process has paused, the pause adds at most one election timeout, because the leader could
- * hear no member meanwhile. A new leader counts all silences from 0, because it doesn't know which
- * members its predecessor has heard.
- */
-export const measureSilences = (state: LeaderState, nowMs: number): LeaderState => {
-  const { configuration: { latest }, role, settings: { electionTimeoutMsMax, heartbeatIntervalMs, keepVoters } } = state
-  if (keepVoters === 0) return state
-  const passedMs = Math.min(heartbeatIntervalMs + nowMs - state.deadlineMs, electionTimeoutMsMax)
-  const silences = new Map<NodeId, number>()
-  for (const id of Configuration.members(latest)) {
-    const lastContactMs = role.progress.get(id)?.lastContactMs ?? nowMs
-    if (id === state.id || nowMs - lastContactMs < electionTimeoutMsMax) continue
-    const before = role.silences?.get(id)
-    silences.set(id, before === undefined ? electionTimeoutMsMax : Math.min(before + passedMs, nowMs - lastContactMs))
-  }
-  return { ...state, role: { ...role, silences } }
-}
+import * as Silences from "./Silences.ts"
 
 /**
  * Returns those of `ids` that have been silent for too long, beginning with the longest silence.
  */
-const overdue = ({ role: { silences }, settings }: LeaderState, ids: ReadonlyArray<NodeId>): ReadonlyArray<NodeId> => {
-  const silentMs = (id: NodeId): number => silences?.get(id) ?? 0
+const overdue = (state: LeaderState, ids: ReadonlyArray<NodeId>): ReadonlyArray<NodeId> => {
+  const { settings } = state
+  const silentMs = (id: NodeId): number => Silences.msOf(state, id) ?? 0
   return ids.filter((id) => silentMs(id) >= settings.replaceAfterMs).toSorted((a, b) => silentMs(b) - silentMs(a))
 }
 
@@ -55,12 +37,25 @@ export const mayAddVoter = (state: LeaderState): boolean =>
   !hasAllVoters(state) && overdue(state, state.configuration.latest.voters).length === 0
 
 /**
- * Returns the changes that are due, in the order in which the leader tries them. Learners that were
- * added as read replicas are not in `joining`, so they never get a vote.
+ * Returns the learners that may get a vote, the best one first. Learners that were added as read
+ * replicas are not in `joining`, so they never get one.
+ *
+ * A spare that is cut off from a working voter comes last, because those two could not elect a
+ * leader together. It is still better than a silent voter.
  */
+export const candidates = (state: LeaderState): ReadonlyArray<NodeId> => {
+  const { joining, voters } = state.configuration.latest
+  const { cuts = [], failingDisks = [] } = state.role.troubles ?? {}
+  const working = voters.filter((id) => Silences.msOf(state, id) === undefined)
+  const countCuts = (spare: NodeId): number =>
+    working.filter((voter) => cuts.some((pair) => pair.includes(spare) && pair.includes(voter))).length
+  return joining.filter((id) => !failingDisks.includes(id)).toSorted((a, b) => countCuts(a) - countCuts(b))
+}
+
+/** Returns the changes that are due, in the order in which the leader tries them. */
 export const dueChanges = (state: LeaderState): ReadonlyArray<ReadonlyArray<Configuration.Change>> => {
-  const { joining, learners, voters } = state.configuration.latest
-  const spares = joining.filter((id) => !hasDiverged(state, id))
+  const { learners, voters } = state.configuration.latest
+  const spares = candidates(state).filter((id) => !hasDiverged(state, id))
   const replacements = overdue(state, voters).flatMap((silent) =>
     spares.map((spare) => [{ _tag: "Promote", id: spare }, { _tag: "Remove", id: silent }] as const)
   )

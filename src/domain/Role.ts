@@ -1,6 +1,6 @@
 /** The roles of a server (paper §5.1, Figure 4), each with the state that only it needs. */
 import type { LogIndex } from "./Entry.ts"
-import type { RequestId } from "./Event.ts"
+import type { RequestId, Troubles } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"
 import type { Progress } from "./Progress.ts"
 
@@ -169,11 +169,9 @@ export interface Leader {
    * the leader appended for it (`Joining.ts`).
    */
   readonly joinAsks?: ReadonlyMap<NodeId, { readonly ask: number; readonly index: LogIndex }> | undefined
-  /**
-   * For how many milliseconds each member has been silent. Measured only with `Settings.keepVoters`
-   * (`Replacements.ts`).
-   */
-  readonly silences?: ReadonlyMap<NodeId, number> | undefined
+  /** The progress and the log's end when the silences were last measured (`Silences.ts`). */
+  readonly measured?: { readonly progress: ReadonlyMap<NodeId, Progress>; readonly lastIndex: LogIndex } | undefined
+  readonly troubles?: Troubles | undefined
   readonly diskWaits?: ReadonlyMap<NodeId, DiskWait> | undefined
   readonly slowSpell?: SlowSpell | undefined
   readonly transfer: Transfer | undefined

@@ -6,6 +6,7 @@ import { isLeader, type LeaderState, listPeers, type NodeState, withElectionDead
 import * as Pipeline from "./Pipeline.ts"
 import * as Progress from "./Progress.ts"
 import * as ReadIndex from "./ReadIndex.ts"
+import * as Silences from "./Silences.ts"
 import type * as Turn from "./Turn.ts"
 
 /**
@@ -77,7 +78,7 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
     [state.id, ...listPeers(state)].map((id) => [id, Progress.initial(lastIndex, turn.nowMs)] as const)
   )
   const leader: LeaderState = {
-    ...state,
+    ...Silences.inherit(state, turn.nowMs),
     role: {
       _tag: "Leader",
       progress: followers,
@@ -94,7 +95,8 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
       reconfiguring: [],
       catchUps: new Map(),
       joinAsks: undefined,
-      silences: undefined,
+      measured: undefined,
+      troubles: undefined,
       diskWaits: undefined,
       slowSpell: undefined,
       transfer: undefined,

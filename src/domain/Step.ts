@@ -194,6 +194,8 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
       return Membership.onReconfigure(state, event.requestId, event.changes, turn)
     case "Moved":
       return isLeader(state) ? Membership.onMoved(state, event.addresses, turn) : state
+    case "TroublesReported":
+      return isLeader(state) ? { ...state, role: { ...state.role, troubles: event.troubles } } : state
     case "RaiseLevel":
       return LevelChange.onRaise(state, event.announced, turn)
     case "TransferLeadership":

@@ -25,8 +25,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D1",
     bug: "entries are sent to the followers only after the leader's own write",
     file: "src/domain/Pipeline.ts",
-    find: `Turn.send(turn, to, {\n    _tag: "AppendEntries",`,
-    replace: `Turn.sendAfterSync(turn, to, {\n    _tag: "AppendEntries",`,
+    find: "Turn.send(turn, to, silences",
+    replace: "Turn.sendAfterSync(turn, to, silences",
     caughtBy: "tests",
     tests: ["test/domain/ReplicationCommit.test.ts"],
     property: /entries leave for the followers while the leader's own write is under way/

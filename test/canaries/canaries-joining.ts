@@ -18,6 +18,8 @@ const replacing = {
   tests: ["test/domain/Replacements.test.ts"]
 } as const
 
+const dying = { rule: "M9", file: "src/domain/Silences.ts", caughtBy: "simulation", clients: "deaths" } as const
+
 const skipping = {
   rule: "L14",
   file: "src/domain/UnreadableEntries.ts",
@@ -216,8 +218,8 @@ export const canaries: ReadonlyArray<Canary> = [
     ...replacing,
     id: "M9c",
     bug: "a read replica gets a vote",
-    find: "const spares = joining.filter(",
-    replace: "const spares = learners.filter(",
+    find: "return joining.filter(",
+    replace: "return state.configuration.latest.learners.filter(",
     property: /never promotes a read replica/
   },
   {
@@ -232,6 +234,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...replacing,
     id: "M9e",
     bug: "the leader's own pause counts as the silence of others",
+    file: "src/domain/Silences.ts",
     find: "Math.min(heartbeatIntervalMs + nowMs - state.deadlineMs, electionTimeoutMsMax)",
     replace: "Infinity",
     property: /does not count its own pause/
@@ -244,6 +247,118 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "nextToAppend(state.configuration.latest, previewed.next)",
     replace: "previewed.next",
     property: /in one joint change/
+  },
+  {
+    ...replacing,
+    id: "M9g",
+    bug: "a new leader starts the wait anew",
+    file: "src/domain/RoleChange.ts",
+    find: "...Silences.inherit(state, turn.nowMs),",
+    replace: "...state, silences: undefined,",
+    property: /continues the wait of its predecessors/
+  },
+  {
+    ...replacing,
+    id: "M9h",
+    bug: "a new leader replaces a voter before it has called it",
+    file: "src/domain/Silences.ts",
+    find: "Math.min(ms - ageMs, msMax)",
+    replace: "ms - ageMs",
+    property: /waits for the first answer/
+  },
+  {
+    ...replacing,
+    id: "M9i",
+    bug: "a new leader relies on an old measurement",
+    file: "src/domain/Silences.ts",
+    find: "ms - ageMs",
+    replace: "ms",
+    property: /measurement from long ago/
+  },
+  {
+    ...replacing,
+    id: "M9j",
+    bug: "a follower remembers a silence that has ended",
+    file: "src/domain/Silences.ts",
+    find: "(silences === undefined && state.silences === undefined)",
+    replace: "silences === undefined",
+    property: /has answered its predecessor in between/
+  },
+  {
+    ...replacing,
+    id: "M9k",
+    bug: "a voter that stores nothing counts as working",
+    file: "src/domain/Silences.ts",
+    find: "if (!latest.voters.includes(id)) return true",
+    replace: "return true",
+    property: /has got the vote with a hung disk/
+  },
+  {
+    ...replacing,
+    id: "M9l",
+    bug: "a slow voter counts as silent",
+    file: "src/domain/Silences.ts",
+    find: "matchIndex > knownIndex || ",
+    replace: "",
+    property: /only slow/
+  },
+  {
+    ...replacing,
+    id: "M9m",
+    bug: "a voter that gets a snapshot counts as silent",
+    file: "src/domain/Silences.ts",
+    find: " || isGettingSnapshot(state, id, progress)",
+    replace: "",
+    property: /while it gets a snapshot/
+  },
+  {
+    ...replacing,
+    id: "M9n",
+    bug: "a voter with a full disk may wait for a snapshot forever",
+    file: "src/domain/Silences.ts",
+    find: " && role.troubles?.failingDisks.includes(id) !== true",
+    replace: "",
+    property: /needs a snapshot, and reports/
+  },
+  {
+    ...replacing,
+    id: "M9o",
+    bug: "a spare with a failing disk gets the vote",
+    find: "!failingDisks.includes(id)",
+    replace: "true",
+    property: /spare that reports a failing disk/
+  },
+  {
+    ...replacing,
+    id: "M9p",
+    bug: "the choice of a spare ignores cuts",
+    find: "countCuts(a) - countCuts(b)",
+    replace: "0",
+    property: /spare that can't reach a voter/
+  },
+  {
+    ...dying,
+    id: "M9q",
+    bug: "a voter whose disk is full or hangs is never replaced",
+    find: "if (!latest.voters.includes(id)) return true",
+    replace: "return true",
+    property: /a spare with a failed disk keeps no vote/
+  },
+  {
+    ...dying,
+    id: "M9r",
+    bug: "every election ends the measurement of silences",
+    find: "keepVoters > 0 && ms > 0",
+    replace: "false",
+    property: /short pauses don't prevent a replacement/
+  },
+  {
+    ...dying,
+    id: "M9s",
+    bug: "a new leader counts the time without a leader as silence",
+    find: "ms - ageMs",
+    replace: "ms + ageMs",
+    property: /counts no more silence than there was/
   },
   {
     ...skipping,

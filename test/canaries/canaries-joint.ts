@@ -252,7 +252,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M5",
     bug: "a learner is promoted as soon as it answers",
     file: core,
-    find: "const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))",
+    find: "const ready = Replacements.candidates(state).find((id) => hasCaughtUp(state, id, turn.nowMs))",
     replace: "const ready = latest.joining.find((id) => state.role.progress.get(id)?.matchIndex !== 0)",
     caughtBy: "simulation",
     property: /^a server has caught up before it becomes a voter \(M5\)/
@@ -352,7 +352,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "learners that should stay learners are promoted, too",
     file: core,
     find:
-      "if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state\n  const ready = latest.joining.find((id) => hasCaughtUp(state, id, turn.nowMs))",
+      "if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state\n  const ready = Replacements.candidates(state).find((id) => hasCaughtUp(state, id, turn.nowMs))",
     replace: `if (notNow(state) !== undefined) return state
   const ready = latest.learners.find((id) => hasCaughtUp(state, id, turn.nowMs))`,
     caughtBy: "simulation",

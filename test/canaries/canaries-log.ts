@@ -21,8 +21,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L1",
     bug: "a new leader treats its whole log as committed",
     file: "src/domain/RoleChange.ts",
-    find: "    ...state,\n    role: {",
-    replace: "    ...state,\n    commitIndex: lastIndex,\n    role: {",
+    find: "    role: {\n      _tag: \"Leader\",",
+    replace: "    commitIndex: lastIndex,\n    role: {\n      _tag: \"Leader\",",
     caughtBy: "simulation",
     property: /^a leader commits its own term's entries \(L1\)/
   },

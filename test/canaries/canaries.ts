@@ -69,12 +69,20 @@ export type Check =
    * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines
    * or a database beside it, or a feature of `test/simulation/programs`: `programs/locks`, or
    * `programs/locks/WallClock` for runs with one kind of faults. With `joint`, the operator mostly
-   * moves several voters at once.
+   * moves several voters at once. With `deaths`, the leader replaces servers that die.
    */
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | "machines" | "holds" | "payments" | "databases" | "joint" | `programs/${string}`
+    readonly clients?:
+      | "coordination"
+      | "machines"
+      | "holds"
+      | "payments"
+      | "databases"
+      | "joint"
+      | "deaths"
+      | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }

@@ -31,7 +31,8 @@ const WireAppendEntries = Schema.TaggedStruct("AppendEntries", {
   /** The entries, encoded as a block by `EntryCodec.ts`. Empty in a heartbeat. */
   entries: Schema.Uint8Array,
   leaderCommit: Counter,
-  round: Counter
+  round: Counter,
+  silences: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, ms: Schema.Number })))
 })
 
 const WireAppendEntriesResponse = Schema.TaggedStruct("AppendEntriesResponse", {
@@ -130,6 +131,7 @@ export const sizeBytes = (message: PeerMessage): number => {
     case "AppendEntries": {
       let size = headerBytes
       for (const entry of message.entries) size += Entries.sizeBytes(entry)
+      if (message.silences !== undefined) size += 3 * JSON.stringify(message.silences).length
       return size
     }
     case "InstallSnapshot": {
@@ -212,6 +214,7 @@ const headerProblem = (wire: WireMessage): string | undefined => {
     case "AppendEntries":
       if (!isId(wire.prev)) return `its previous entry is ${JSON.stringify(wire.prev)}`
       if (!isCounter(wire.leaderCommit)) return `its commit index is ${wire.leaderCommit}`
+      if (wire.silences?.some(({ ms }) => !Number.isFinite(ms) || ms < 0)) return "it has an invalid time of silence"
       return isCounter(wire.round) ? undefined : `its round is ${wire.round}`
     case "AppendEntriesResponse":
       return answerProblem(wire)
@@ -260,10 +263,11 @@ export type Decoded = { readonly message: PeerMessage } | { readonly problem: st
 const fromWireAppendEntries = (wire: typeof WireAppendEntries.Type): Decoded => {
   const entries = decodeBlock(wire.entries)
   if (typeof entries === "string") return { problem: entries }
-  const { leaderCommit, prev, round, term } = wire
+  const { leaderCommit, prev, round, silences, term } = wire
   const message: AppendEntries = { _tag: "AppendEntries", term, prev, entries, leaderCommit, round }
   const problem = entriesProblem(message)
-  return problem === undefined ? { message } : { problem }
+  if (problem !== undefined) return { problem }
+  return { message: silences === undefined ? message : { ...message, silences } }
 }
 
 const fromWireResponse = (wire: typeof WireAppendEntriesResponse.Type): AppendEntriesResponse => {

@@ -53,7 +53,10 @@ const appendEntriesPart = (
 ): Part => ({ kind: kinds.appendEntries, numbers: [term, prev.term, prev.index, leaderCommit, round], bytes })
 
 const toPart = (message: WireMessage): Part => {
-  if (message._tag === "AppendEntries") return appendEntriesPart(message, [message.entries])
+  // A heartbeat with `silences` takes the Schema codec, in which earlier versions skip that field.
+  if (message._tag === "AppendEntries" && message.silences === undefined) {
+    return appendEntriesPart(message, [message.entries])
+  }
   if (message._tag === "AppendEntriesResponse" && message.result._tag === "Matched") {
     const { result, round, term } = message
     return { kind: kinds.matched, numbers: [term, round, result.matchIndex], bytes: undefined }

@@ -18,6 +18,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import { announcementDelayMs } from "../../domain/Pipeline.ts"
 import * as Settings from "../../domain/Settings.ts"
+import * as Silences from "../../domain/Silences.ts"
 import type * as Step from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as Marks from "../../services/composition/Marks.ts"
@@ -54,10 +55,10 @@ const routine = new Set<Event["_tag"]>(["Ticked", "Received", "Propose", "Applie
 const countsSilence = (state: NodeState, nowMs: number): boolean => {
   const { heartbeatIntervalMs, keepVoters, replaceAfterMs } = state.settings
   if (keepVoters === 0 || !isLeader(state)) return false
-  const { progress, silences } = state.role
+  const { progress } = state.role
   return Configuration.members(state.configuration.latest).some((id) =>
     id !== state.id && nowMs - (progress.get(id)?.lastContactMs ?? nowMs) > 1.5 * heartbeatIntervalMs
-    && (silences?.get(id) ?? 0) < replaceAfterMs
+    && (Silences.msOf(state, id) ?? 0) < replaceAfterMs
   )
 }
 

@@ -82,6 +82,8 @@ export const eventText = (event: Event): string => {
       return `Reconfigure ${event.changes.map(({ _tag, id }) => `${_tag} ${id}`).join(", ")}`
     case "Moved":
       return `Moved ${Array.from(event.addresses, ([id, url]) => `${id} to ${url}`).join(", ")}`
+    case "TroublesReported":
+      return `TroublesReported ${JSON.stringify(event.troubles)}`
     case "RaiseLevel":
       return `RaiseLevel, announced ${Array.from(event.announced, ([id, level]) => `${id} ${level}`).join(", ")}`
     case "TransferLeadership":

@@ -67,6 +67,22 @@ describe("messages", () => {
     }
   })
 
+  it("carry the silences of a heartbeat, unless a time is invalid", () => {
+    const heartbeat = (ms: number): PeerMessage => ({
+      _tag: "AppendEntries",
+      term: 2,
+      prev: { term: 2, index: 7 },
+      entries: [],
+      leaderCommit: 7,
+      round: 3,
+      silences: [{ id: "n3", ms }]
+    })
+    assert.deepStrictEqual(MessageCodec.fromWire(decode(travel(heartbeat(1234.5)))), { message: heartbeat(1234.5) })
+    for (const ms of [-1, NaN, Infinity]) {
+      assert.property(MessageCodec.fromWire(decode(travel(heartbeat(ms)))), "problem")
+    }
+  })
+
   it("are decoded unchanged", () => {
     for (const [seed, message] of messages.entries()) {
       assert.deepStrictEqual(MessageCodec.fromWire(decode(travel(message))), { message }, `seed ${seed}`)

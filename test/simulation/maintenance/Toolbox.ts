@@ -28,7 +28,9 @@ export const noOutcomes = () => ({
   replicasAdded: 0,
   replacedVoters: 0,
   removedLearners: 0,
-  returnsAfterRemoval: 0
+  returnsAfterRemoval: 0,
+  failingSpares: 0,
+  pausedReplacements: 0
 })
 
 export type Outcomes = ReturnType<typeof noOutcomes>

@@ -10,7 +10,14 @@ const wanted: Record<Maintenance.Theme, ReadonlyArray<keyof Outcomes>> = {
   rejoins: ["emptyReturns", "returnsWithLists", "crashesInCatchUp"],
   addresses: ["moves", "swaps", "recordedMoves"],
   releases: ["holds", "downgrades", "changesAmongVersions", "levelRises"],
-  deaths: ["replacedVoters", "removedLearners", "replicasAdded", "returnsAfterRemoval"]
+  deaths: [
+    "replacedVoters",
+    "removedLearners",
+    "replicasAdded",
+    "returnsAfterRemoval",
+    "failingSpares",
+    "pausedReplacements"
+  ]
 }
 
 const outcomesOf = (theme: Maintenance.Theme, seeds: ReadonlyArray<number>): Outcomes => {

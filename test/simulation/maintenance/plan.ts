@@ -12,6 +12,7 @@ import type { Maintainer, Task } from "../../../src/testing/simulation/Maintenan
 import * as Swarm from "../../../src/testing/simulation/Swarm.ts"
 import { Addresses } from "./Addresses.ts"
 import { Deaths } from "./Deaths.ts"
+import { Ordeals } from "./Ordeals.ts"
 import { Rejoins } from "./Rejoins.ts"
 import { Releases } from "./Releases.ts"
 import { noOutcomes, type Outcomes, Toolbox } from "./Toolbox.ts"
@@ -21,7 +22,18 @@ const kindsOf = {
   rejoins: ["Rejoin"],
   addresses: ["Move", "Swap"],
   releases: ["Upgrade", "Upgrade", "Hold", "Downgrade"],
-  deaths: ["Die", "Die", "Die", "AddSpare", "AddSpare", "AddSpare", "AddReplica", "Return"]
+  deaths: [
+    "Die",
+    "Die",
+    "Die",
+    "AddSpare",
+    "AddSpare",
+    "AddSpare",
+    "AddReplica",
+    "Return",
+    "FailingSpare",
+    "ShortPauses"
+  ]
 } as const
 
 export type Theme = keyof typeof kindsOf
@@ -40,6 +52,7 @@ const maintainerOf = (
   const rejoins = new Rejoins(outcomes)
   const addresses = new Addresses(outcomes)
   const deaths = new Deaths(outcomes)
+  const ordeals = new Ordeals(outcomes)
   const releases = themes.includes("releases")
     ? new Releases(outcomes, program, new Draws(plan.seed).below(levelMax))
     : undefined
@@ -56,7 +69,9 @@ const maintainerOf = (
       Die: () => deaths.kill(tools, number, draws),
       AddSpare: () => deaths.add(tools, "Voter", draws),
       AddReplica: () => deaths.add(tools, "Learner", draws),
-      Return: () => deaths.bringBack(tools)
+      Return: () => deaths.bringBack(tools),
+      FailingSpare: () => ordeals.plan("FailingSpare", number, draws),
+      ShortPauses: () => ordeals.plan("ShortPauses", number, draws)
     }
     return Effect.suspend(() => tasks[kind as Kind]() ?? Effect.void)
   }
@@ -77,6 +92,7 @@ const maintainerOf = (
       yield* Effect.all([...planned, end], { concurrency: "unbounded", discard: true })
       if (releases !== undefined) yield* releases.finish(tools)
       yield* deaths.finish(tools)
+      yield* ordeals.perform(new Toolbox(parts, plan))
     }),
     check: (parts) => {
       const tools = new Toolbox(parts, plan)

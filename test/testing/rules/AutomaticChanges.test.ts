@@ -12,7 +12,7 @@ const replaceAfterMs = 10_000
 
 const last = Configuration.make({ voters: ["n1", "n2", "n3"], learners: ["spare", "replica"], joining: ["spare"] })
 
-const answer = { _tag: "AppendEntriesResponse", term: 1, round: 0, result: { _tag: "Matched", matchIndex: 0 } } as const
+const answer = { _tag: "AppendEntriesResponse", term: 1, round: 0, result: { _tag: "Matched", matchIndex: 1 } } as const
 
 /** Returns what is wrong if `n1` makes the changes after `replaceAfterMs`. It hears only `n2`. */
 const problemOf = (changes: Record<string, "Promote" | "Remove" | "Demote">, keepVoters = 3): string => {

@@ -9,6 +9,7 @@ import { hasCaughtUp } from "../../../domain/Membership.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { hasDiverged, isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
 import * as Replacements from "../../../domain/Replacements.ts"
+import * as Silences from "../../../domain/Silences.ts"
 import type { KeptVoters, SilentMember } from "../../status/KeptVoters.ts"
 import { duration } from "../../text/Wording.ts"
 
@@ -23,13 +24,13 @@ const seriousShare = 0.2
  * has been silent longest gets the first spare.
  */
 const outlook = (state: LeaderState, nowMs: number): Required<Pick<KeptVoters, "ready" | "silent">> => {
-  const { joining, learners, voters } = state.configuration.latest
-  const ready = joining.filter((id) => hasCaughtUp(state, id, nowMs) && !hasDiverged(state, id))
+  const { learners, voters } = state.configuration.latest
+  const ready = Replacements.candidates(state).filter((id) => hasCaughtUp(state, id, nowMs) && !hasDiverged(state, id))
   const free = [...ready]
-  const silent = [...state.role.silences ?? []]
-    .filter(([id]) => voters.includes(id) || learners.includes(id))
-    .toSorted(([, a], [, b]) => b - a)
-    .map(([id, ms]): SilentMember => {
+  const silent = Silences.list(state)
+    .filter(({ id }) => voters.includes(id) || learners.includes(id))
+    .toSorted((a, b) => b.ms - a.ms)
+    .map(({ id, ms }): SilentMember => {
       const leftMs = Math.max(0, Math.ceil(state.settings.replaceAfterMs - ms))
       const spare = voters.includes(id) ? free.shift() : undefined
       return spare === undefined ? { id, leftMs } : { id, leftMs, spare }
@@ -65,7 +66,7 @@ type Logged = "Serious" | "Overdue"
 interface Seen {
   readonly term: number
   readonly configuration: Configuration
-  readonly silences: LeaderState["role"]["silences"]
+  readonly silences: NodeState["silences"]
 }
 
 interface Parts {
@@ -91,7 +92,7 @@ export class ReplacementReports {
   observe(state: NodeState, nowMs: number): void {
     if (state.settings.keepVoters === 0 || !isLeader(state)) return
     const before = this.#seen
-    const { configuration: { latest: configuration }, role: { silences }, term } = state
+    const { configuration: { latest: configuration }, silences, term } = state
     this.#seen = { term, configuration, silences }
     if (before?.term !== term) return this.#logged.clear()
     if (before.configuration !== configuration) this.#logChange(before.configuration, state)
