@@ -129,9 +129,18 @@ const leader = (status: Status): Check => {
   return check("leader", `${found}; ${id} is a ${role.toLowerCase()} in term ${term}${refusalAdvice(status)}`, "")
 }
 
-const membership = ({ configuration, id, removedBy }: Status): Check => {
-  const problem = Configuration.isUnknown(configuration)
+/** A leader contacts only members, so a new server that knows a leader has been added. */
+const describeJoining = ({ id, leaderId, receiving }: Status): string => {
+  if (receiving !== undefined) return `${id} was added, and is receiving its first snapshot from ${receiving.from}`
+  return leaderId === undefined
     ? `${id} is waiting to be added to its cluster`
+    : `${id} was added, and is waiting for its first snapshot from ${leaderId}`
+}
+
+const membership = (status: Status): Check => {
+  const { configuration, id, removedBy } = status
+  const problem = Configuration.isUnknown(configuration)
+    ? describeJoining(status)
     : Configuration.isMember(configuration, id) && removedBy === undefined
     ? undefined
     : removedText(id)

@@ -13,7 +13,7 @@ describe("health checks", () => {
       assert.strictEqual(unready.status, 503)
       assert.include((json(unready) as { message: string }).message, "no leader")
       const reasons: ReadonlyArray<[Configuration.Configuration, string]> = [
-        [Configuration.unknown, "n1 is waiting to be added"],
+        [Configuration.unknown, "n1 was added, and is waiting for its first snapshot from n2"],
         [Configuration.ofVoters(["n2"]), "n1 was removed from its cluster"]
       ]
       for (const [configuration, reason] of reasons) {

@@ -34,6 +34,14 @@ describe("the readiness of a server", () => {
     assert.strictEqual(problem({ ...behind, leaderId: "n1" }), "n1 is loading its state")
   })
 
+  it("says that a new server waits to be added only until a leader has contacted it", () => {
+    const joiner = follower([], { configuration: Configuration.unknown })
+    const receiving = { from: "n2", index: 9, offset: 1, sizeBytes: 2 }
+    assert.strictEqual(problem({ ...joiner, leaderId: undefined }), "n1 is waiting to be added to its cluster")
+    assert.strictEqual(problem(joiner), "n1 was added, and is waiting for its first snapshot from n2")
+    assert.strictEqual(problem({ ...joiner, receiving }), "n1 was added, and is receiving its first snapshot from n2")
+  })
+
   it("reports without a leader how long that lasts, how many voters are reachable, and why others are not", () => {
     const leaderless = { forMs: 3210, wasLed: true }
     const three = follower(["n1", "n2", "n3"], { leaderId: undefined, leaderless, role: "PreCandidate", term: 7 })
