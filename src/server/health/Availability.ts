@@ -36,17 +36,13 @@ const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string
     return lost.length === 0 ? [] : [`${id} cannot reach ${listed(lost.map((peer) => peer.id))}`]
   })
 
-/** A leader contacts only members, so a new server that knows a leader has been added. */
-const findJoining = (statuses: ReadonlyArray<ServerStatus>): Finding => {
-  const added = statuses.find(({ leader }) => leader !== null)
-  return added?.leader ? finding("firstSnapshot", [added.id], { leader: added.leader.id }) : finding("notAdded", [])
-}
-
 export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const statuses = currentStatuses(answers)
   if (statuses.length === 0 || answers.servers.some((one) => failureOf(one)?.obstacle === "Pending")) return []
   const all = findConfiguration(answers).configuration.voters.length
-  if (all === 0) return [findJoining(statuses)]
+  // A leader contacts only members, so a new server that knows a leader has been added. It isn't
+  // ready until it has its first snapshot, and that has a finding of its own.
+  if (all === 0) return statuses.some(({ leader }) => leader !== null) ? [] : [finding("notAdded", [])]
   // Use the time for which a majority has had no leader, because a single member that is cut off
   // may have lost its leader much earlier.
   const times = answers.servers.flatMap((one) => one.member === undefined ? [] : answeredStatus(one) ?? [])

@@ -103,11 +103,6 @@ export const problems = {
     text: "this server waits to be added to a cluster",
     advice: "add it with titan member add ID URL, or start it with --join"
   },
-  firstSnapshot: {
-    ...warn("servers", "not-ready"),
-    text: "{servers} was added to a cluster, and waits for its first snapshot from {leader}",
-    advice: "wait for it; if that takes long, run titan status on {leader}"
-  },
   noMajority: {
     ...fail("servers", "lost-quorum"),
     text: "no leader{for}, and nothing can be written until {needed} of {all} servers run",
