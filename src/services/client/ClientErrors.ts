@@ -197,11 +197,12 @@ export type ProposeError = Unanswered | TooLarge | OutcomeUnknown | SessionExpir
 
 /**
  * The errors with which a read can fail. A read changes nothing and can always be repeated.
+ * After `TooLarge`, ask for less at a time.
  *
  * @category errors
  * @since 0.1.0
  */
-export type ReadError = Unanswered
+export type ReadError = Unanswered | TooLarge
 
 /**
  * The errors with which a membership change or a leadership transfer can fail.

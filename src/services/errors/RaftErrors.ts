@@ -113,15 +113,24 @@ export class DiskFull extends Schema.TaggedError<DiskFull>()("DiskFull", {
  * The command is larger than an entry may be. It had no effect: split it, or raise
  * `Options.commandBytesMax` on every server.
  *
+ * **Details**
+ *
+ * If `isAnswer` is true, the answer to a query was too large to be sent to a client. Ask for less
+ * at a time.
+ *
  * @category errors
  * @since 0.1.0
  */
 export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
   sizeBytes: Schema.Int,
   limitBytes: Schema.Int,
+  isAnswer: Schema.optionalKey(Schema.Boolean),
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
+    if (this.isAnswer === true) {
+      return `not applied: the answer to this query has ${this.sizeBytes} bytes, and a server sends at most ${this.limitBytes}; ask for less at a time, such as one page of a list`
+    }
     const advice = this.limitBytes === EntryLimit.commandBytesMax
       ? "servers can't replicate a larger entry, so split the command"
       : "for the store, that is a little more than --value-bytes-max (valueBytesMax) of the servers, and for SQL it is --statement-bytes-max"
@@ -344,8 +353,12 @@ export class SessionExpired extends Schema.TaggedError<SessionExpired>()("Sessio
  * @category errors
  * @since 0.1.0
  */
-export class Cut extends Schema.TaggedError<Cut>()("Cut", {}) {
+export class Cut extends Schema.TaggedError<Cut>()("Cut", {
+  /** The size of an answer that fits into no message, so that asking again is useless. */
+  oversizedBytes: Schema.optionalKey(Schema.Int)
+}) {
   override get message(): string {
+    if (this.oversizedBytes !== undefined) return `an answer of ${this.oversizedBytes} bytes fits into no message`
     return "the answer did not fit into a message with others; ask again"
   }
 }

@@ -34,7 +34,8 @@ type Messages = readonly [Uint8Array, ...Array<Uint8Array>]
 const tooLarge = ({ length }: Uint8Array): SubscriptionFailed =>
   new SubscriptionFailed({
     reason: "Refused",
-    message: `a message of ${length} bytes is too large to be sent; the limit is ${messageBytesMax}`
+    message:
+      `a message of ${length} bytes is too large to be sent; the limit is ${messageBytesMax}, so watch less at a time`
   })
 
 const tooMany = new SubscriptionFailed({
