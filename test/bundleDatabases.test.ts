@@ -117,7 +117,10 @@ describe("a server runs its databases, and loads no SQLite without any", { timeo
     Effect.gen(function*() {
       const { start, url } = yield* project
       const flags = ["--id", "n1", "--peer", `n1=${url}`, ...hasDatabase ? ["--database", "shop=migrations"] : []]
-      const ended = start([join(root, "dist/main.js"), "serve", ...flags], yield* Effect.abortSignal)
+      const ended = start(
+        [join(root, "dist/main.js"), "serve", "--data-dir", "n1", ...flags],
+        yield* Effect.abortSignal
+      )
       ended.catch(() => {})
       const titan = yield* Effect.acquireRelease(
         Effect.sync(() => connect({ endpoints: [url], deadlineMs: 60_000 })),

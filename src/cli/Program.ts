@@ -118,7 +118,7 @@ const explained = (error: CommandFailed, sources: Sources.Opened): CommandFailed
  * Default settings for `titan` without a subcommand, which start a cluster of one server. They
  * don't apply if the user has set `id`, `peer` or `join`.
  */
-const alone = { id: "n1", peer: ["n1=http://127.0.0.1:7100"] }
+const alone = { id: "n1", peer: ["n1=http://127.0.0.1:7100"], "data-dir": "./titan-data" }
 
 const run = Effect.fnUntraced(function*(
   args: ReadonlyArray<string>,

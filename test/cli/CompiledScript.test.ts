@@ -8,7 +8,10 @@ import * as Titan from "./titan.ts"
 const start = Effect.fnUntraced(function*(options: Titan.Options) {
   const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
   const cwd = yield* Titan.directory
-  const running = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`], { ...options, cwd })
+  const running = yield* Titan.start(["serve", "--id", "n1", "--data-dir", "n1", "--peer", `n1=${url}`], {
+    ...options,
+    cwd
+  })
   yield* running.printed(/leads the cluster/)
   const stop = Effect.andThen(Effect.sync(() => running.process.kill("SIGTERM")), running.ended)
   return { url, stop }

@@ -77,7 +77,7 @@ const server = Effect.gen(function*() {
   const url = `http://127.0.0.1:${port}`
   const nobody = `http://127.0.0.1:${port + 1}`
   const cwd = yield* Titan.directory
-  const running = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`], { cwd })
+  const running = yield* Titan.start(["serve", "--id", "n1", "--data-dir", "n1", "--peer", `n1=${url}`], { cwd })
   yield* running.printed(/leads the cluster/)
   const { code } = yield* Titan.run(["put", "k", "– value –", "--endpoint", url])
   assert.strictEqual(code, 0)

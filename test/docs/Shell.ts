@@ -83,7 +83,7 @@ const shownAfter = (page: Page, fence: Fence): string | undefined => {
 
 /** Adds the default ports to a plain `titan` and to `titan dev -- …`, so that they are replaced. */
 const withPorts = (commands: string): string =>
-  commands.replaceAll(/^titan$/gm, "titan serve --id n1 --peer n1=http://127.0.0.1:7100")
+  commands.replaceAll(/^titan$/gm, "titan serve --id n1 --data-dir titan-data --peer n1=http://127.0.0.1:7100")
     .replaceAll(/^titan dev(?= (?:--fresh )?-- )/gm, "titan dev --port 7101")
 
 /**

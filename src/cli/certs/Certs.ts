@@ -9,6 +9,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { isIP } from "node:net"
 import { join } from "node:path"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
+import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
@@ -149,7 +150,8 @@ const dev = Command.make("dev", {
         `--node ${invalid}: an id has ${nodeIdRule}, and must not be ca, an IP address or localhost`
       )
     }
-    const problem = host.map((one) => hostProblem(one, ids)).find((one) => one !== undefined)
+    const problem = MistypedPaths.problemOf("--dir", directory)
+      ?? host.map((one) => hostProblem(one, ids)).find((one) => one !== undefined)
     if (problem !== undefined) return yield* usageError(problem)
     yield* makeSet(directory, ids, host)
     yield* Console.log(usage(directory, ids))

@@ -17,6 +17,7 @@ import * as UsedRevisions from "../../features/archive/reading/UsedRevisions.ts"
 import * as RestoreFiles from "../../layers/storage/backups/Restore.ts"
 import * as Succession from "../../layers/storage/backups/Succession.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
 import * as ClusterSettings from "../../server/settings/ClusterSettings.ts"
@@ -291,7 +292,8 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
     )
   }
   const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind === "archive")
-  const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
+  const problem = permissionProblem() ?? MistypedPaths.problemOf("--data-dir", flags.directory)
+    ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
   const target = { directory: flags.directory, nodeId: id, urls, skipRevisions: flags.skipRevisions, restoredAtMs }
   const restored: Restored = kind === "archive" || momentFlag !== undefined

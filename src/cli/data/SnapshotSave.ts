@@ -13,6 +13,7 @@ import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
 import { describe } from "../../layers/peer/connections/PeerConnection.ts"
 import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
 import * as BackupTarget from "../../layers/storage/backups/BackupTarget.ts"
+import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { snapshotPath } from "../../server/api/Api.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { byteSize } from "../../services/text/Wording.ts"
@@ -120,6 +121,8 @@ export const command = Command.make("save", {
     const limits = Option.map(given.timeoutMs, (ms) => ({ timeoutMs: ms, waitMs: ms }))
     const flags = { ...given, ...Option.getOrElse(limits, () => defaultLimits) }
     if (flags.file === "") return yield* usageError("FILE: expected a name")
+    const mistake = MistypedPaths.problemOf("FILE", flags.file)
+    if (mistake !== undefined) return yield* usageError(mistake)
     const isOutput = BackupTarget.isStandardOutput(flags.file)
     if (isOutput && process.stdout.isTTY) {
       return yield* usageError(

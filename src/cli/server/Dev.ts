@@ -13,6 +13,7 @@ import { createServer } from "node:net"
 import { basename, join, resolve } from "node:path"
 import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { awaitKilled, lock } from "../../layers/storage/wal/DirectoryLock.ts"
 import { makeDirectory, permissionProblem } from "../../layers/storage/wal/File.ts"
 import * as DatabaseSettings from "../../server/settings/DatabaseSettings.ts"
@@ -350,7 +351,8 @@ export const command = Command.make("dev", {
     yield* checkRanges([["--port", port], ["--etcd-port", firstEtcdPort], ["--app-port", firstAppPort]], nodes)
     yield* Effect.mapError(Startup.checkNumbers({ values }), invalidSettings)
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
-    const problem = permissionProblem() ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
+    const problem = permissionProblem() ?? MistypedPaths.problemOf("--data-dir", directory)
+      ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
     if (problem !== undefined) return yield* usageError(problem)
     // Drop the warnings about unknown `TITAN_` variables. The servers inherit those variables and
     // log the warnings themselves.

@@ -171,7 +171,7 @@ export const command = Command.make("serve", flags, serve).pipe(
   Command.withDescription("Run one server of a cluster"),
   Command.withExamples([{
     command:
-      "titan serve --id n1 --peer n1=http://127.0.0.1:7101 --peer n2=http://127.0.0.1:7102 --peer n3=http://127.0.0.1:7103",
+      "titan serve --id n1 --data-dir ./n1 --peer n1=http://127.0.0.1:7101 --peer n2=http://127.0.0.1:7102 --peer n3=http://127.0.0.1:7103",
     description: "Run the first of three servers"
   }, {
     command: "titan serve --id n4 --listen 127.0.0.1:7104 --join http://127.0.0.1:7101 --data-dir ./n4",

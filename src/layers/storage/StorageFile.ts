@@ -42,6 +42,7 @@ import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
 import { segmentBytesDefault, segmentBytesMax, slowWriteMsDefault } from "./Limits.ts"
 import * as MachineFile from "./MachineFile.ts"
+import * as MistypedPaths from "./MistypedPaths.ts"
 import { pagesOnceOpen } from "./pages/Upkeep.ts"
 import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./snapshots/SnapshotFile.ts"
@@ -374,7 +375,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
   KnownOptions.check(options, optionNames, "the storage")
   const directory = Path.resolve(options.directory)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }
-  const problem = platformProblem() ?? Segment.identityProblem(wanted)
+  const problem = platformProblem() ?? MistypedPaths.problemOf("directory", options.directory)
+    ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, segmentBytes, ...files } = yield* openDirectory(directory, wanted, options)
   const scope = yield* Effect.scope

@@ -63,7 +63,8 @@ const cluster = {
     flag: "data-dir",
     type: "directory",
     default: "./titan-data",
-    meaning: "Data directory of the server"
+    meaning:
+      "Data directory of the server, best as an absolute path; the default must exist, unless titan runs without arguments"
   },
   join: {
     flag: "join",

@@ -3,9 +3,12 @@
  * loads its certificates and tokens, and finds out which cluster it belongs to.
  */
 import * as Effect from "effect/Effect"
+import { existsSync } from "node:fs"
+import { resolve } from "node:path"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as Origin from "../../layers/storage/backups/Origin.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
@@ -40,17 +43,40 @@ const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolea
   return parsed.value
 })
 
+const checkPaths = Effect.fnUntraced(function*(values: Complete) {
+  const name = yield* SettingNames
+  for (const key of ["directory", "backupDir"] as const) {
+    const problem = MistypedPaths.problemOf(name(key), values[key])
+    if (problem !== undefined) return yield* invalid(problem)
+  }
+})
+
+/**
+ * Refuses to create the default data directory. It depends on the working directory, so a release
+ * that runs in a new folder would start empty, and be ready.
+ */
+const checkDefaultDirectory = Effect.fnUntraced(function*(directory: string) {
+  if (existsSync(directory)) return
+  return yield* invalid(
+    `${(yield* SettingNames)("directory")}: missing, and there is no ${resolve(directory)}. Give an absolute path ` +
+      "outside of the deployed files. If this server has run before, its data is in the folder titan-data of its " +
+      "former working directory; move that folder to the new path"
+  )
+})
+
 /** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
   const denied = permissionProblem()
   if (denied !== undefined) return yield* invalid(denied)
   const values = complete(description.values)
+  yield* checkPaths(values)
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
   const raft = yield* checkNumbers(description)
   const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
   const archive = yield* ServerArchive.parse(values, description.archive, yield* SettingNames)
   const databases = yield* DatabaseSettings.check(values, description.databases)
-  return { cluster, values, givenName: description.values.cluster, raft, backups, archive, databases }
+  const isDirectoryGiven = description.values.directory !== undefined
+  return { cluster, values, givenName: description.values.cluster, isDirectoryGiven, raft, backups, archive, databases }
 })
 
 export type Checked = Effect.Success<ReturnType<typeof check>>
@@ -68,7 +94,7 @@ export interface Prepared<E = never> {
  * for it, with `token`, and waits for the answer.
  */
 export const prepare = Effect.fnUntraced(function*<E = never>(
-  { archive, backups, cluster, databases, givenName, raft, values }: Checked,
+  { archive, backups, cluster, databases, givenName, isDirectoryGiven, raft, values }: Checked,
   token: Effect.Effect<RaftClientHttp.Security["token"], E>
 ): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
   const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
@@ -89,6 +115,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
       (token) => ({ tls: { ca: security.tls && String(security.tls.options().ca) }, token })
     )
   }
+  if (!isDirectoryGiven) yield* checkDefaultDirectory(directory)
   yield* awaitPredecessor(directory, cluster)
   const { clusterId, isNew } = yield* ClusterLookup.findClusterId(membership)
   for (const kept of [backups?.directory, archive?.directory]) {

@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as MistypedPaths from "../../../layers/storage/MistypedPaths.ts"
 import type { Archive, ArchiveError } from "../Archive.ts"
 import * as Objects from "../Objects.ts"
 import * as Bucket from "../s3/Bucket.ts"
@@ -24,7 +25,10 @@ const parse = (location: string, env: Environment): Parsed => {
     return typeof bucket === "string" ? { problem: bucket } : { bucket }
   }
   const [, scheme] = /^\s*([a-z][a-z0-9+.-]+):\//i.exec(location) ?? []
-  if (scheme === undefined) return { directory: location }
+  if (scheme === undefined) {
+    const mistake = MistypedPaths.problem(location)
+    return mistake === undefined ? { directory: location } : { problem: mistake }
+  }
   const forEndpoint = /^https?$/i.test(scheme) ? ", and set AWS_ENDPOINT_URL to the address of an S3 server" : ""
   return { problem: `an archive can't be at a URL that begins with ${scheme}://. ${forms}${forEndpoint}` }
 }
