@@ -191,6 +191,17 @@ it.effect("a read that has begun keeps the keys of a dropped store", () =>
     assert.deepStrictEqual([state.keys.size, store.state.keys.size], [1, 0])
   }))
 
+it("a dropped store has no history that keeps its keys and values in memory, and its positions go on", () => {
+  const store = new LocalStore(1000)
+  store.state.history.append(7, "a", undefined, unknown)
+  store.state.revision = 7
+  store.publish()
+  assert.strictEqual(store.changes.at(0)?.key, "a")
+  store.dropKeys()
+  assert.isUndefined(store.changes.at(0))
+  assert.deepStrictEqual(store.changes.readable, { firstPosition: 1, lostRevision: 7 })
+})
+
 it.effect("bytes outside of the heap count only for the container", () =>
   Effect.gen(function*() {
     const { add, cluster, collect } = yield* setup()
