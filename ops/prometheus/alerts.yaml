@@ -99,7 +99,7 @@ groups:
           severity: critical
         annotations:
           summary: "A voter has not answered the leader {{ $labels.instance }}, or keeps entries waiting; one more failure stops writes"
-          action: "titan status names the voters that the leader does not hear, or that keep entries waiting. Start them, or repair their connections or disks. Replace those that will not come back: titan member replace OLD NEW, or with --keep-voters leave that to the leader and a spare. Stop no other server until then."
+          action: "titan status names the voters that the leader does not hear, that keep entries waiting, or that cannot reach each other. Start them, or repair their connections or disks. Replace those that will not come back: titan member replace OLD NEW, or with --keep-voters leave that to the leader and a spare. Stop no other server until then."
 
       - alert: TitanMemberSilent
         # With --keep-voters. If --replace-after is below two minutes, shorten "for" here and in the next rule.
@@ -109,7 +109,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.peer }} is replaced or removed in {{ $value | humanizeDuration }}, unless it answers the leader"
-          action: "To keep it, start it with its data directory before then. If it is gone for good, the leader needs no help; start another server with a new id and --join as the next spare. titan status names the spare that takes the place of a voter."
+          action: "To keep it, start it with its data directory, or repair its disk, before then. If it is gone for good, the leader needs no help; start another server with a new id and --join as the next spare. titan status names the spare that takes the place of a voter."
 
       - alert: TitanNoSpare
         expr: titan_raft_peer_replacement_seconds{kind="voter"} and on (job, instance) titan_raft_spares_ready == 0

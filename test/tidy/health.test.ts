@@ -64,6 +64,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   ]),
   cutOff: withThird({ ...up("n3"), silentMs: 9000 }),
   refuseEachOther: seeing({ problem: "Unwanted", reason: "n1 knows n3 with another disk" }),
+  cutBetween: withLeader({ cuts: [{ id: "n2", peer: "n3" }] }),
   removed: withThird({ ...up("n3", { removedBy: "n1" }), member: null }),
   notStoring: withLeader({ notStoring: [{ id: "n3", ms: 2000 }] }),
   oldLeader: withThird(up("n3", { role: "Leader" })),

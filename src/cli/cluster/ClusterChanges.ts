@@ -9,16 +9,12 @@ import type { Change, Configuration } from "../../domain/Configuration.ts"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import { exposesToken, serverUrlProblem } from "../../layers/http/RequestUrl.ts"
 import { contactAgeMs } from "../../server/health/ClusterHealth.ts"
+import * as Tolerance from "../../server/health/Tolerance.ts"
 import type { ChangeError } from "../../services/client/ClientErrors.ts"
 import { type ChangeRefused, isPassing } from "../../services/errors/RaftErrors.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { futureVoters, type KeptVoters } from "../../services/status/KeptVoters.ts"
-import {
-  type FaultTolerance,
-  faultTolerance,
-  futureTolerance,
-  type ServerStatus
-} from "../../services/status/ServerStatus.ts"
+import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
@@ -164,18 +160,10 @@ export const withMembers = <F extends Client.Flags>(flags: F, { addresses }: Con
   ]
 })
 
-export const toleranceIn = ({ learners, voters }: Configuration): FaultTolerance => faultTolerance(voters, learners)
-
-export const countVoters = ({ members }: ServerStatus): FaultTolerance => {
-  const withRoles = (...roles: ReadonlyArray<string>) =>
-    members.filter(({ role }) => roles.includes(role)).map(({ id }) => id)
-  return faultTolerance(withRoles("voter"), withRoles("learner", "joining"))
-}
-
 const listed = (ids: ReadonlyArray<string>): string => ids.length === 0 ? "-" : ids.join(" ")
 
 /** Example: "4 voters (n1 n2 n3 n4): 3 must be up, 1 may fail". */
-export const inWords = ({ mayFail, quorum, voters }: FaultTolerance): string =>
+export const inWords = ({ mayFail, quorum, voters }: Tolerance.Summary): string =>
   `${counted(voters.length, "voter")} (${voters.join(" ")}): ${quorum} must be up, ${mayFail} may fail`
 
 /**
@@ -194,7 +182,7 @@ export const keepingNote = (configuration: Configuration, keptVoters: KeptVoters
     : `. Because of ${flag}, the leader gives ${next.join(" and ")} a vote next`
 }
 
-export const compared = (before: FaultTolerance, after: FaultTolerance): string =>
+export const compared = (before: Tolerance.Summary, after: Tolerance.Summary): string =>
   Table.format([
     ["", "BEFORE", "AFTER"],
     ["VOTERS", listed(before.voters), listed(after.voters)],
@@ -211,17 +199,17 @@ export const preview = (flags: Client.Flags, changes: ReadonlyArray<Change>, vot
   Effect.gen(function*() {
     const next = yield* retryChange(flags, (client) => client.previewReconfigure(changes), "soon")
     const status = yield* leader(flags)
-    const before = countVoters(status)
+    const faults = Tolerance.seenBy(status)
+    const before = Tolerance.summarize(status.configuration, faults)
     const voters = [...new Set([...next.voters, ...voting])]
     const configuration = { ...next, voters, joining: next.joining.filter((id) => !voting.includes(id)) }
-    const after = futureTolerance(next, [...futureVoters({ configuration, keptVoters: status.keptVoters }), ...voting])
+    const becoming = [...futureVoters({ configuration, keptVoters: status.keptVoters }), ...voting]
+    const after = Tolerance.summarize(next, faults, becoming)
     yield* Client.print(flags, { dryRun: true, before, after }, compared(before, after))
   })
 
-/** Longer than any election. A server that has been silent for this long counts as gone. */
-const silentMs = 3000
-
-export const isUp = (status: ServerStatus, id: string): boolean => (contactAgeMs(status, id) ?? Infinity) < silentMs
+export const isUp = (status: ServerStatus, id: string): boolean =>
+  (contactAgeMs(status, id) ?? Infinity) < Tolerance.goneAfterMs
 
 /** Formats the time since a member last answered the leader. Example: "12 ms ago". */
 export const formatContactAge = (status: ServerStatus, id: string): string => {

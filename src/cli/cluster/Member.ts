@@ -6,11 +6,12 @@ import * as Result from "effect/Result"
 import * as Configuration from "../../domain/Configuration.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
-import { findPairs, type Pair, spareDespite } from "../../server/health/RefusedPairs.ts"
-import { describeFate, describeKeeping } from "../../server/health/SilentMembers.ts"
+import { findRefusing } from "../../server/health/RefusedPairs.ts"
+import { describeFate, describeKeeping, storesNothing } from "../../server/health/SilentMembers.ts"
+import * as Tolerance from "../../server/health/Tolerance.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { sparesIn } from "../../services/status/KeptVoters.ts"
-import type { FaultTolerance, Member, ServerStatus } from "../../services/status/ServerStatus.ts"
+import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
@@ -22,24 +23,15 @@ import * as Replace from "./Replace.ts"
 
 const idArgument = Argument.String("ID").pipe(Argument.withDescription("Id of a server, such as n4"))
 
-/** Returns the pairs of voters that both answer the leader, but refuse each other's calls. */
-const refusingVoters = (
-  { voters }: FaultTolerance,
-  leader: ServerStatus,
-  followers: ReadonlyArray<ServerStatus>
-): ReadonlyArray<Pair> => findPairs([leader, ...followers], voters.filter((id) => ClusterChanges.isUp(leader, id)))
+const toleranceOf = (leader: ServerStatus, followers?: ReadonlyArray<ServerStatus>): Tolerance.Summary =>
+  Tolerance.summarize(leader.configuration, Tolerance.seenBy(leader, followers))
 
-const despiteRefusals = (
-  counted: FaultTolerance,
-  leader: ServerStatus,
-  followers: ReadonlyArray<ServerStatus> = []
-): FaultTolerance => ({
-  ...counted,
-  mayFail: spareDespite(refusingVoters(counted, leader, followers), counted.mayFail)
-})
-
-const toleranceOf = (leader: ServerStatus, followers?: ReadonlyArray<ServerStatus>): FaultTolerance =>
-  despiteRefusals(ClusterChanges.countVoters(leader), leader, followers)
+/** Returns a line for each pair of voters that both answer the leader, but not each other. */
+const separationLines = (leader: ServerStatus, followers: ReadonlyArray<ServerStatus>): ReadonlyArray<string> =>
+  Tolerance.separatedAmong(leader.configuration.voters, Tolerance.seenBy(leader, followers)).map(([a, b]) => {
+    const fault = findRefusing([leader, ...followers], [a, b]).length > 0 ? "refuse" : "can't reach"
+    return `${a} and ${b} ${fault} each other: titan status says what to do`
+  })
 
 const membersJson = (status: ServerStatus, followers?: ReadonlyArray<ServerStatus>) => {
   const { mayFail, quorum } = toleranceOf(status, followers)
@@ -60,7 +52,8 @@ const describeRole = (leader: ServerStatus, { id, role }: Member): string => {
 }
 
 const keepingLines = (leader: ServerStatus): ReadonlyArray<string> => {
-  const silent = leader.keptVoters?.silent?.filter(({ id }) => !ClusterChanges.isUp(leader, id)) ?? []
+  const silent =
+    leader.keptVoters?.silent?.filter(({ id }) => !ClusterChanges.isUp(leader, id) || storesNothing(leader, id)) ?? []
   const fates = silent.map((member) => describeFate(leader, member)).map(({ advice, text }) => `${text}: ${advice}`)
   return [...describeKeeping(leader), ...fates]
 }
@@ -78,8 +71,7 @@ const table = (status: ServerStatus, followers: ReadonlyArray<ServerStatus>): st
       ])
     ]),
     ClusterChanges.inWords(toleranceOf(status, followers)),
-    ...refusingVoters(ClusterChanges.countVoters(status), status, followers)
-      .map(([a, b]) => `${a} and ${b} refuse each other: titan status says what to do`),
+    ...separationLines(status, followers),
     ...keepingLines(status)
   ].join("\n")
 
@@ -131,16 +123,15 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
       const configuration = yield* ClusterChanges.change(flags, [asked])
       const after = needsMembers ? ClusterChanges.withMembers(flags, configuration) : flags
       const found = yield* Effect.result(Client.withClient(after, ClusterChanges.leader(after)))
-      const stands = ClusterChanges.toleranceIn(configuration)
+      const faults = Result.isSuccess(found) ? Tolerance.seenBy(found.success) : Tolerance.noFaults
+      const stands = Tolerance.summarize(configuration, faults)
       const json = Result.isSuccess(found) ? membersJson(found.success) : { leader: null, ...stands }
       const note = Result.isSuccess(found) ? ClusterChanges.keepingNote(configuration, found.success.keptVoters) : ""
       const text = hadNone
         ? `${asked.id} is not a member; the members are ${
           Configuration.members(configuration).join(" ")
         }. Nothing was changed`
-        : `${what}; ${
-          ClusterChanges.inWords(Result.isSuccess(found) ? despiteRefusals(stands, found.success) : stands)
-        }${note}`
+        : `${what}; ${ClusterChanges.inWords(stands)}${note}`
       yield* Client.print(flags, json, text)
     })
   )

@@ -11,6 +11,7 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { Change } from "../../domain/Configuration.ts"
 import { isStoring } from "../../server/health/ClusterHealth.ts"
+import * as Tolerance from "../../server/health/Tolerance.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { sameIdAdvice } from "../../services/text/RemovedServers.ts"
@@ -114,7 +115,7 @@ const replace = Effect.fnUntraced(function*(flags: Flags, successor: Successor) 
   )
   // Use the configuration that the change has returned. A new request could fail, because the
   // change may have removed the servers that the flags name.
-  const tolerance = ClusterChanges.toleranceIn(made)
+  const tolerance = Tolerance.summarize(made, Tolerance.seenBy(status))
   const note = ClusterChanges.keepingNote(made, status.keptVoters)
   yield* Client.print(
     flags,

@@ -15,13 +15,15 @@ import {
   failuresTolerated,
   findConfiguration,
   findContactAge,
+  findFaults,
   findNotStoring,
   type Found,
   isRemoved,
   isUp
 } from "./ClusterHealth.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
-import { findPairs } from "./RefusedPairs.ts"
+import { findRefusing } from "./RefusedPairs.ts"
+import { separatedAmong } from "./Tolerance.ts"
 
 const failureOf = ({ answer }: Found): Explanation | undefined => "reason" in answer ? answer : undefined
 
@@ -137,7 +139,7 @@ export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const running = answers.servers.filter((one) =>
     one.member !== undefined && one.member !== "joining" && (answeredStatus(one) !== undefined || isUp(answers, one))
   )
-  const pairs = findPairs(statuses, running.flatMap(({ id }) => id ?? []))
+  const pairs = findRefusing(statuses, running.flatMap(({ id }) => id ?? []))
   if (pairs.length === 0) return []
   const [reason] = pairs.flatMap((pair) =>
     statuses.filter(({ id }) => pair.includes(id)).flatMap(({ peers = [] }) =>
@@ -149,6 +151,20 @@ export const refusals = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     pairs: pairs.map(([a, b], i) => i === 0 ? `${a} and ${b} refuse each other` : `so do ${a} and ${b}`).join(", and "),
     outlook: describeOutlook(answers, running.filter(({ id }) => ids.includes(id ?? ""))),
     reason: reason ?? "see their logs"
+  })]
+}
+
+/** Finds the voters that both answer the leader, but are separated by the network. */
+export const cuts = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
+  const pairs = separatedAmong(findConfiguration(answers).configuration.voters, findFaults(answers))
+    .filter((pair) => findRefusing(currentStatuses(answers), pair).length === 0)
+  const calls =
+    answers.leader?.cuts?.filter(({ id, peer }) => pairs.some((pair) => pair.includes(id) && pair.includes(peer))) ?? []
+  if (calls.length === 0) return []
+  const ids = [...new Set(pairs.flat())]
+  return [finding("cutBetween", ids, {
+    cuts: listed(calls.map(({ id, peer }) => `${id} cannot reach ${peer}`)),
+    outlook: describeOutlook(answers, answers.servers.filter(({ id }) => ids.includes(id ?? "")))
   })]
 }
 

@@ -7,7 +7,8 @@ import { isStoreFull, whenStoreFull } from "../../services/status/Limit.ts"
 import { stalledText } from "../../services/status/Readiness.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import { measureLag } from "./FollowerLag.ts"
-import { findPairs, spareDespite } from "./RefusedPairs.ts"
+import { findPairs } from "./RefusedPairs.ts"
+import * as Tolerance from "./Tolerance.ts"
 
 /** One server of the cluster, with its status or the reason why it didn't answer. */
 export interface Found {
@@ -152,23 +153,22 @@ export const countUp = (answers: ClusterAnswers): number => {
   return answers.servers.filter((one) => voters.includes(one.id ?? "") && takesPart(answers, one)).length
 }
 
+/** Returns the faults that lower the number of voters that may fail. */
+export const findFaults = (answers: ClusterAnswers): Tolerance.Faults => {
+  const { outgoing, voters } = findConfiguration(answers).configuration
+  const up = answers.servers.flatMap((one) => takesPart(answers, one) ? one.id ?? [] : [])
+  return {
+    failed: [...new Set([...voters, ...outgoing])].filter((id) => !up.includes(id)),
+    withoutMemory: answers.leader?.withoutMemory ?? [],
+    separated: findPairs(currentStatuses(answers), up)
+  }
+}
+
 /**
  * Returns how many more voters may fail. A negative number says how many are missing for a quorum.
- * During joint consensus, both the old and the new voters need a majority.
  */
-export const failuresTolerated = (survey: ClusterAnswers): number => {
-  const { configuration: { outgoing, voters } } = findConfiguration(survey)
-  const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
-  const left = (ids: ReadonlyArray<string>): number => {
-    const spare = ids.filter((id) => up.has(id)).length - majority(ids.length)
-    // A server whose memory is full still votes, so it counts for the present quorum (`spare`). But
-    // it can't make up for the failure of another voter, so `able` leaves it out.
-    const able = ids.filter((id) => up.has(id) && survey.leader?.withoutMemory?.includes(id) !== true)
-    const pairs = findPairs(currentStatuses(survey), able)
-    return Math.min(spare, Math.max(0, spareDespite(pairs, able.length - majority(ids.length))))
-  }
-  return outgoing.length === 0 ? left(voters) : Math.min(left(voters), left(outgoing))
-}
+export const failuresTolerated = (answers: ClusterAnswers): number =>
+  Tolerance.mayFail(findConfiguration(answers).configuration, findFaults(answers))
 
 const isFull = (one: Found): boolean => answeredStatus(one)?.disk === "full"
 

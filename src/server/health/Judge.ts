@@ -384,6 +384,7 @@ export const judge = (answers: Answers): Findings => {
     ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.refusals(answers),
+    ...Availability.cuts(answers),
     ...Availability.silence(answers).map((found) => withKeepingAdvice(answers, found)),
     ...silentMembers(answers),
     ...Availability.notStoring(answers),

@@ -1,7 +1,4 @@
-/**
- * Finds the pairs of members that refuse each other's connections, and computes how many further
- * failures the cluster can still tolerate.
- */
+/** Finds the pairs of members that refuse each other, or can't reach each other. */
 import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
 
 interface Peer {
@@ -12,40 +9,42 @@ interface Peer {
 
 const isRefusing = ({ problem, reason }: Peer): boolean => problem === "Unwanted" && !isPassingRefusal(reason ?? "")
 
-/** The fields of a server's status that report refused connections. */
+interface Call {
+  readonly id: string
+  readonly peer: string
+}
+
+/** The fields of a server's status that report failed connections. */
 export interface Witness {
   readonly id: string
   readonly peers?: ReadonlyArray<Peer> | undefined
-  readonly refusals?: ReadonlyArray<{ readonly id: string; readonly peer: string }> | undefined
+  readonly refusals?: ReadonlyArray<Call> | undefined
+  readonly cuts?: ReadonlyArray<Call> | undefined
 }
 
 export type Pair = readonly [string, string]
 
 /**
- * Returns the pairs among `ids` in which one server refuses the other, each pair once. A refusal in
- * one direction is enough, because Raft needs messages to pass in both directions.
+ * Returns the pairs among `ids` between which one of the `calls` fails, each pair once. One
+ * direction is enough, because Raft needs messages to pass in both directions.
  */
-export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> => {
-  const calls = witnesses.flatMap(({ id, peers = [], refusals = [] }) => [
-    ...refusals,
-    ...peers.flatMap((peer) => isRefusing(peer) ? [{ id, peer: peer.id }] : [])
-  ])
-  const isRefused = (from: string, to: string): boolean => calls.some(({ id, peer }) => id === from && peer === to)
-  return ids.flatMap((a, i) =>
-    ids.slice(i + 1).filter((b) => isRefused(a, b) || isRefused(b, a)).map((b): Pair => [a, b])
-  )
+const pairsOf = (calls: ReadonlyArray<Call>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> => {
+  const fails = (from: string, to: string): boolean => calls.some(({ id, peer }) => id === from && peer === to)
+  return ids.flatMap((a, i) => ids.slice(i + 1).filter((b) => fails(a, b) || fails(b, a)).map((b): Pair => [a, b]))
 }
 
+const refusedCalls = ({ id, peers = [], refusals = [] }: Witness): ReadonlyArray<Call> => [
+  ...refusals,
+  ...peers.flatMap((peer) => isRefusing(peer) ? [{ id, peer: peer.id }] : [])
+]
+
+/** Returns the pairs among `ids` in which one server refuses the other. */
+export const findRefusing = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> =>
+  pairsOf(witnesses.flatMap(refusedCalls), ids)
+
 /**
- * Returns how many more voters may fail, given that the servers of each pair refuse each other.
- * `spare` is the number that could fail if there were no refusals.
- *
- * One server of each pair counts as failed, because only voters that all accept each other are sure
- * to elect a leader. A third server that reaches both servers of a pair could lead them, but it
- * can't be elected if it lacks entries.
+ * Returns the pairs among `ids` that are separated, by a refusal or by the network. Only a leader's
+ * `cuts` count for the latter, because a follower can't tell a cut from a server that is starting.
  */
-export const spareDespite = (pairs: ReadonlyArray<Pair>, spare: number): number => {
-  const [first] = pairs
-  if (first === undefined || spare <= 0) return spare
-  return Math.max(...first.map((id) => spareDespite(pairs.filter((pair) => !pair.includes(id)), spare - 1)))
-}
+export const findPairs = (witnesses: ReadonlyArray<Witness>, ids: ReadonlyArray<string>): ReadonlyArray<Pair> =>
+  pairsOf(witnesses.flatMap((witness) => [...refusedCalls(witness), ...witness.cuts ?? []]), ids)

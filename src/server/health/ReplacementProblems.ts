@@ -8,9 +8,8 @@ export const problems = {
     severity: "warn",
     check: "members",
     topic: "replacements",
-    text: "{servers} is {fate} {when}, unless it answers the leader",
-    advice:
-      "to keep it, start it with its data directory before then. If it is gone for good, the leader needs no help{next}",
+    text: "{servers} is {fate} {when}, unless it {condition}",
+    advice: "to keep it, {repair} before then. If it is gone for good, the leader needs no help{next}",
     alerts: ["TitanMemberSilent"]
   },
   noSpare: {
@@ -18,7 +17,7 @@ export const problems = {
     check: "members",
     topic: "replacements",
     text: "{servers} is due to be replaced {when}, but no spare is ready",
-    advice: "start it with its data directory, or {remedy}. It stays a voter until a spare has caught up",
+    advice: "{repair}, or {remedy}. It stays a voter until a spare has caught up",
     alerts: ["TitanNoSpare"]
   },
   keptVotersDiffer: {

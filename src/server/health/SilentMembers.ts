@@ -1,13 +1,15 @@
 /**
- * Finds the members that the leader is about to replace or remove because they don't answer. A
- * leader does that if the option `keepVoters` tells it how many voters to maintain.
+ * Finds the members that the leader is about to replace or remove because they don't answer, or
+ * store no entries. A leader does that if the option `keepVoters` tells it how many voters to
+ * maintain.
  */
 import { type Keeping, type SilentMember, sparesIn } from "../../services/status/KeptVoters.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { duration, listed, wholeDuration } from "../../services/text/Wording.ts"
-import { type ClusterAnswers, currentStatuses, decidingStatus, isUp } from "./ClusterHealth.ts"
+import { type ClusterAnswers, contactAgeMs, currentStatuses, decidingStatus, isStoring, isUp } from "./ClusterHealth.ts"
 import { keepingFlags } from "./FlagValues.ts"
 import { type Finding, finding, type Name } from "./Problems.ts"
+import { goneAfterMs } from "./Tolerance.ts"
 
 /**
  * Returns the spares: the learners that wait to replace a silent voter. The list comes from the
@@ -35,28 +37,36 @@ const remedyOf = ({ configuration, keptVoters }: ServerStatus): string => {
     : "start a server with a new id, an empty data directory, --join and the same --keep-voters"
 }
 
+/** Returns true for a voter that answers the leader, but stores no entries. */
+export const storesNothing = (leader: ServerStatus, id: string): boolean =>
+  leader.configuration.voters.includes(id) && !isStoring(leader, id)
+  && (contactAgeMs(leader, id) ?? Infinity) < goneAfterMs
+
 /** Says what the leader will do about a silent member. */
 export const describeFate = (leader: ServerStatus, { id, leftMs, spare }: SilentMember): Finding => {
   const when = leftMs < 1000 ? "now" : `in ${wholeDuration(leftMs)}`
+  const cure = storesNothing(leader, id)
+    ? { condition: "stores entries again", repair: "repair its disk" }
+    : { condition: "answers the leader", repair: "start it with its data directory" }
   if (spare !== undefined) {
     const next = "; start another server with a new id and --join as the next spare"
-    return finding("replacementDue", [id], { fate: `replaced by ${spare}`, when, next })
+    return finding("replacementDue", [id], { ...cure, fate: `replaced by ${spare}`, when, next })
   }
   return leader.configuration.voters.includes(id)
-    ? finding("noSpare", [id], { when, remedy: remedyOf(leader) })
-    : finding("replacementDue", [id], { fate: "removed", when, next: "" })
+    ? finding("noSpare", [id], { ...cure, when, remedy: remedyOf(leader) })
+    : finding("replacementDue", [id], { ...cure, fate: "removed", when, next: "" })
 }
 
 /**
- * Finds the members that the leader lists as silent, and that are also down according to `isUp`.
- * The leader's list alone isn't enough: it names a member after one election timeout without an
- * answer, which can happen to a member that is merely busy.
+ * Finds the members that the leader lists as silent, and that are also down according to `isUp`, or
+ * store nothing. The leader's list alone isn't enough: it names a member after one election timeout
+ * without an answer, which can happen to a member that is merely busy.
  */
 export const silentMembers = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const { leader, servers } = answers
   if (leader === undefined) return []
   return (leader.keptVoters?.silent ?? [])
-    .filter(({ id }) => !servers.some((one) => one.id === id && isUp(answers, one)))
+    .filter(({ id }) => storesNothing(leader, id) || !servers.some((one) => one.id === id && isUp(answers, one)))
     .map((member) => describeFate(leader, member))
 }
 

@@ -150,7 +150,7 @@ const raft: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_raft_failures_tolerated",
-    "On the leader: how many of the voters that store entries and answered in the last 5 seconds may fail before the cluster stops",
+    "On the leader: how many more voters may fail before the cluster stops. A voter counts as failed if it has been silent for 3 seconds, stores no entries, or is cut off from another voter",
     failuresTolerated
   ),
   gauge(

@@ -6,7 +6,6 @@ import * as Schema from "effect/Schema"
 import * as Struct from "effect/Struct"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import { majority } from "../../domain/Quorum.ts"
 import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 import { pickRequired, pickShared, Receiving, requiredFields, sharedFields } from "./SharedFields.ts"
@@ -141,27 +140,6 @@ export const ServerStatus = Schema.Struct({
  * @since 0.1.0
  */
 export type ServerStatus = typeof ServerStatus.Type
-
-/** The voters and learners of a cluster, and how many voters may fail. */
-export interface FaultTolerance {
-  readonly voters: ReadonlyArray<NodeId>
-  readonly learners: ReadonlyArray<NodeId>
-  readonly quorum: number
-  readonly mayFail: number
-}
-
-/** Example: `faultTolerance(["n1", "n2", "n3"], [])` has a quorum of 2, and 1 may fail. */
-export const faultTolerance = (voters: ReadonlyArray<NodeId>, learners: ReadonlyArray<NodeId>): FaultTolerance => {
-  const quorum = majority(voters.length)
-  return { voters, learners, quorum, mayFail: voters.length - quorum }
-}
-
-/** Counts the members in `becoming` as voters, to preview a change after which they will vote. */
-export const futureTolerance = (
-  { learners, voters }: Pick<Configuration.Configuration, "learners" | "voters">,
-  becoming: ReadonlyArray<NodeId>
-): FaultTolerance =>
-  faultTolerance([...new Set([...voters, ...becoming])], learners.filter((id) => !becoming.includes(id)))
 
 const memberRole = ({ joining, learners, voters }: Configuration.Configuration, id: NodeId): Member["role"] => {
   if (voters.includes(id)) return "voter"

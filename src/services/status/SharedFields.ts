@@ -241,6 +241,11 @@ export const sharedFields = {
    * the connection of the follower `id`.
    */
   refusals: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
+  /**
+   * On a leader: the lasting cuts that followers have reported. The follower `id` can't reach the
+   * member `peer`, although both answer the leader.
+   */
+  cuts: Schema.optionalKey(Schema.Array(Schema.Struct({ id: Schema.String, peer: Schema.String }))),
   /** The server that has told this one that it was removed from the cluster while it was away. */
   removedBy: Schema.optionalKey(Schema.String),
   /** The voters whose memory is too full for the state to grow, if there are any. */

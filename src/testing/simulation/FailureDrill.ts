@@ -7,7 +7,8 @@ import * as Effect from "effect/Effect"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Settings from "../../domain/Settings.ts"
 import { failuresTolerated } from "../../server/health/ClusterHealth.ts"
-import { faultTolerance, report } from "../../services/status/ServerStatus.ts"
+import * as Tolerance from "../../server/health/Tolerance.ts"
+import { report } from "../../services/status/ServerStatus.ts"
 import { Draws } from "../Draws.ts"
 import { Violation } from "../rules/Violation.ts"
 import * as Clients from "./Clients.ts"
@@ -99,7 +100,7 @@ const drawDisk = ({ plan }: Running, draws: Draws, node: NodeId): Fault => {
 export const run = Effect.fnUntraced(function*(running: Running, injector: Injector, { number, seed }: Drill) {
   const draws = new Draws(seed)
   const { voters } = (yield* becomeWhole(running)).leader.configuration
-  const { mayFail } = faultTolerance(voters, [])
+  const mayFail = Tolerance.mayFail({ voters }, Tolerance.noFaults)
   if (mayFail === 0) return
 
   const impaired = draws.shuffled(voters).slice(0, draws.between(1, mayFail))

@@ -17,7 +17,7 @@ const keeping = Effect.fnUntraced(function*(seen: Partial<KeptVoters> = {}) {
   const { url } = yield* start({ node })
   const member = (...args: ReadonlyArray<string>) =>
     Effect.map(Titan.runHere(["member", ...args, "--endpoint", url]), ({ stderr, stdout }) => stdout + stderr)
-  return { member, url, nowhere: `http://127.0.0.1:${yield* Titan.freePorts(1)}` }
+  return { member, node, url, nowhere: `http://127.0.0.1:${yield* Titan.freePorts(1)}` }
 })
 
 describe("with --keep-voters, titan member", () => {
@@ -26,6 +26,29 @@ describe("with --keep-voters, titan member", () => {
       const { member } = yield* keeping({ silent: [{ id: "n3", leftMs: 60_000, spare: "n5" }] })
       assert.match(yield* member("list"), /\nn5 +spare [^]*spares: n4 \(not ready\), n5\nn3 is replaced by n5 in 60 s/)
       assert.deepStrictEqual(JSON.parse(yield* member("list", "--json")).spares, ["n4", "n5"])
+    }))
+
+  it.live.each(
+    [
+      ["is down", { contactAgeMs: 9000, cuts: [] }, /0 may fail\n/],
+      [
+        "is cut off",
+        { contactAgeMs: 5, cuts: [{ id: "n2", peer: "n3" }] },
+        /0 may fail\nn2 and n3 can't reach each other/
+      ]
+    ] as const
+  )("list and previews count a voter that %s", ([, { contactAgeMs, cuts }, text]) =>
+    Effect.gen(function*() {
+      const { member, node } = yield* keeping()
+      const healthy = { progress: "Replicate", matchIndex: 0, contactAgeMs: 5 } as const
+      node.status = {
+        ...node.status,
+        cuts,
+        followers: [{ ...healthy, id: "n2" }, { ...healthy, id: "n3", contactAgeMs }]
+      }
+      assert.match(yield* member("list"), text)
+      const { after, before } = JSON.parse(yield* member("replace", "n3", "n5", "--dry-run", "--json"))
+      assert.deepStrictEqual([before.mayFail, after.mayFail], [0, 1])
     }))
 
   it.live("add promises no vote to a spare", () =>

@@ -46,8 +46,8 @@ describe("the overview of titan status", () => {
       text(leads({ followers: followers(12, 250_000) }), up("n2", { lastLogIndex: 95 }), down("n3")),
       [
         "ID  ROLE      TERM  LAST  COMMIT  APPLIED  SNAPSHOT  LAG  CONTACT  VERSION  URL        HEALTH",
-        "n1  Leader    1     100   0       0        0         0    -        0.7.0    http://n1  ok",
-        "n2  Follower  1     95    0       0        0         10   12 ms    0.7.0    http://n2  ok",
+        "n1  Leader    1     100   0       0        0         0    -        0.8.0    http://n1  ok",
+        "n2  Follower  1     95    0       0        0         10   12 ms    0.8.0    http://n2  ok",
         "n3  Voter     -     -     -       -        -         60   4.2 min  -        http://n3  does not answer: gone",
         "2 of 3 voters are up, and 2 must be, so none may fail now",
         "n3 has not answered for 4 min; one more failure stops writes: start the servers that are down, and check the network to them"
@@ -152,7 +152,7 @@ describe("the overview of titan status", () => {
 
   it("names servers of different versions or clusters", () => {
     const mixed = text(leads(), up("n2", { version: "0.1.0" }), up("n3", { clusterId: "d" }))
-    assert.include(mixed, "versions differ: 0.7.0 (n1 and n3), 0.1.0 (n2)")
+    assert.include(mixed, "versions differ: 0.8.0 (n1 and n3), 0.1.0 (n2)")
     assert.include(mixed, "different clusters: c (n1 and n2), d (n3)")
   })
 

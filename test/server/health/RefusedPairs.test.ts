@@ -1,9 +1,10 @@
-/** "N may fail" is true while members refuse each other. */
+/** "N may fail" is true while members refuse each other, or can't reach each other. */
 import { assert, describe, it } from "@effect/vitest"
 import * as StatusTable from "../../../src/cli/cluster/StatusTable.ts"
 import { makeSurvey } from "../../../src/cli/cluster/Survey.ts"
 import { judge } from "../../../src/server/health/Judge.ts"
-import { type Pair, spareDespite } from "../../../src/server/health/RefusedPairs.ts"
+import type { Pair } from "../../../src/server/health/RefusedPairs.ts"
+import { seenBy, spareDespite, summarize } from "../../../src/server/health/Tolerance.ts"
 import type { ServerView } from "../../../src/server/ui/Protocol.ts"
 import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import { mayFail } from "../../../src/ui/dashboard/overview/Problems.ts"
@@ -51,6 +52,29 @@ describe("members that refuse each other", () => {
   it("are no problem while one of them is still joining", () => {
     const cluster = five({ ...up("n4"), member: "joining" }, refusing("n5", "n4"))
     assert.deepStrictEqual(judge(surveyOf(cluster)), [])
+  })
+})
+
+describe("voters that can't reach each other", () => {
+  const leader = up("n1", { cuts: [{ id: "n5", peer: "n4" }] })
+
+  it("lower the number, and are named, even if only one direction is cut", () => {
+    const cluster = five(up("n4"), up("n5"), leader)
+    const text = StatusTable.text(surveyOf(cluster))
+    assert.include(text, "5 of 5 voters are up, and 3 must be, so 1 may fail now")
+    assert.include(text, "n5 cannot reach n4, although the leader reaches them; 1 more may fail")
+    assert.strictEqual(mayFail(cluster), 1)
+  })
+
+  it("don't count twice if one of them is down", () => {
+    const cluster = five(down("n4", 9000), up("n5"), leader)
+    assert.deepStrictEqual([mayFail(cluster), judge(surveyOf(cluster)).map(({ name }) => name)], [1, ["down"]])
+  })
+
+  it("count in the preview of a change only if both remain voters", () => {
+    const faults = seenBy(surveyOf(five(up("n4"), up("n5"), leader)).leader ?? assert.fail("no leader"))
+    const mayFailWith = (...voters: ReadonlyArray<string>) => summarize({ voters, learners: [] }, faults).mayFail
+    assert.deepStrictEqual([mayFailWith("n1", "n4", "n5"), mayFailWith("n1", "n2", "n5")], [0, 1])
   })
 })
 

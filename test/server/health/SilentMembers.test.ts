@@ -39,6 +39,12 @@ describe("a cluster that keeps its voters", () => {
     assert.match(spare ?? "", /^n4 is removed in 9 s, unless it answers/)
   })
 
+  it("announces the replacement of a voter that answers but stores nothing", () => {
+    const survey = withSpare(keeping("n3"), { silent: [{ id: "n3", leftMs: 240_000, spare: "n4" }] })
+    const leader = survey.leader && { ...survey.leader, notStoring: [{ id: "n3", ms: 60_000 }] }
+    assert.match(said({ ...survey, leader }).join(), /n3 is replaced by n4 in 4 min, unless it stores.*repair its disk/)
+  })
+
   it("advises to start a server only if no spare is catching up", () => {
     const overdue = { id: "n3", leftMs: 0 }
     const [waiting] = said(withSpare(down("n3", 400_000), { ready: [], silent: [overdue] }))

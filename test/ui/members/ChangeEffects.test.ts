@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { majority } from "../../../src/domain/Quorum.ts"
+import { noFaults } from "../../../src/server/health/Tolerance.ts"
 import {
   describeQuorum,
   describeVoters,
@@ -19,19 +20,27 @@ const situation = (...silent: ReadonlyArray<string>): Situation => ({
   leader: "n1",
   viewedFrom: "n2",
   notStoring: new Set(),
-  silent: new Set(silent)
+  silent: new Set(silent),
+  faults: { ...noFaults, failed: silent }
 })
 
 const describeChange = (before: Voters, after: Voters) => describeVoters({ before, after })
 
 describe("Effects", () => {
   it("says that members can't change without a leader, instead of how many may fail", () => {
-    assert.include(describeQuorum(5, true, [["n4", "n5"]]), "some refuse each other, so 1 may fail")
-    assert.strictEqual(describeQuorum(3, true), "2 of 3 voters must run, so 1 may fail.")
     assert.strictEqual(
-      describeQuorum(3, false),
+      describeQuorum(voters("n1 n2 n3"), false, noFaults),
       "No server leads, so members can't be added or removed. 2 of 3 voters must run."
     )
+  })
+
+  it.each([
+    [{}, "3 of 5 voters must run, so 2 may fail."],
+    [{ failed: ["n2"] }, "3 of 5 voters must run and n2 has failed, so 1 may fail."],
+    [{ withoutMemory: ["n2"] }, "3 of 5 voters must run and the memory of n2 is full, so 1 may fail."],
+    [{ separated: [["n4", "n5"] as const] }, "3 of 5 voters must run and n4 is cut off from n5, so 1 may fail."]
+  ])("counts the faults %j when it says how many may fail", (faults, text) => {
+    assert.strictEqual(describeQuorum(voters("n1 n2 n3 n4 n5"), true, { ...noFaults, ...faults }), text)
   })
 
   it("compares the quorum and the failures before and after", () => {
@@ -69,7 +78,7 @@ describe("Effects", () => {
     assert.isFalse(isSafe(three, voters("n1 n2")))
     assert.isFalse(isSafe(voters("n1"), voters("n1 n2")))
     // The new server votes only once it runs.
-    assert.isTrue(isSafe(three, four, "n4"))
+    assert.isTrue(judge({ before: three, after: four }, { ...situation("n4"), faults: noFaults }).isSafe)
     assert.isTrue(isSafe(four, three, "n4"))
     assert.isFalse(isSafe(voters("n1 n2 n3 n4 n5"), four, "n4"))
     // One more failure would stop writes before the change, too.

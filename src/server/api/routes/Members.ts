@@ -8,7 +8,8 @@ import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../domain/Configuration.ts"
 import * as RaftNode from "../../../services/RaftNode.ts"
 import { futureVoters } from "../../../services/status/KeptVoters.ts"
-import { faultTolerance, futureTolerance, listMembers } from "../../../services/status/ServerStatus.ts"
+import { listMembers } from "../../../services/status/ServerStatus.ts"
+import * as Tolerance from "../../health/Tolerance.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
@@ -43,12 +44,16 @@ const report = (status: RaftNode.Status, { urlOf }: Responses.Urls) => ({
  * Returns the response to a dry run: the fault tolerance before and after the change. Learners that
  * will become voters are counted as voters.
  */
-const preview = ({ configuration: now, keptVoters }: RaftNode.Status, next: Configuration.Configuration) => ({
-  dryRun: true as const,
-  before: faultTolerance(now.voters, now.learners),
-  after: futureTolerance(next, futureVoters({ configuration: next, keptVoters })),
-  joint: Configuration.votersMoved(now, next) > 1
-})
+const preview = (status: RaftNode.Status, next: Configuration.Configuration) => {
+  const { configuration: now, keptVoters } = status
+  const faults = Tolerance.seenBy(status)
+  return {
+    dryRun: true as const,
+    before: Tolerance.summarize(now, faults),
+    after: Tolerance.summarize(next, faults, futureVoters({ configuration: next, keptVoters })),
+    joint: Configuration.votersMoved(now, next) > 1
+  }
+}
 
 /** Makes the changes, or returns a preview of them. */
 const change =

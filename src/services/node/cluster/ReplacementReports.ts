@@ -40,13 +40,23 @@ const outlook = (state: LeaderState, nowMs: number): Required<Pick<KeptVoters, "
 
 const startSpare = "start a server with a new id, an empty data directory and --join"
 
-const describeSilence = ({ configuration, settings }: LeaderState, { id, leftMs, spare }: SilentMember): string => {
-  const silence = `${id} has been silent for ${duration(settings.replaceAfterMs - leftMs)}`
+/** Says why a member counts as silent, and what would end that. */
+const causeOf = ({ role, settings }: LeaderState, id: NodeId, nowMs: number) => {
+  const progress = role.progress.get(id)
+  return progress?.hasAnswered === true && nowMs - progress.lastContactMs < settings.electionTimeoutMsMax
+    ? { fault: "has stored no entries", cure: "stores them again" }
+    : { fault: "has been silent", cure: "answers" }
+}
+
+const describeSilence = (state: LeaderState, { id, leftMs, spare }: SilentMember, nowMs: number): string => {
+  const { configuration, settings } = state
+  const { cure, fault } = causeOf(state, id, nowMs)
+  const silence = `${id} ${fault} for ${duration(settings.replaceAfterMs - leftMs)}`
   const when = `in ${duration(leftMs)}`
   if (!configuration.latest.voters.includes(id)) {
     return `the learner ${silence}, and is removed ${when} unless it answers`
   }
-  if (spare !== undefined) return `the voter ${silence}, and is replaced by ${spare} ${when} unless it answers`
+  if (spare !== undefined) return `the voter ${silence}, and is replaced by ${spare} ${when} unless it ${cure}`
   return leftMs > 0
     ? `the voter ${silence}, and is due to be replaced ${when}, but no spare is ready: ${startSpare}`
     : `the voter ${silence}, and stays because no spare is ready: ${startSpare}`
@@ -95,7 +105,7 @@ export class ReplacementReports {
     const { configuration: { latest: configuration }, silences, term } = state
     this.#seen = { term, configuration, silences }
     if (before?.term !== term) return this.#logged.clear()
-    if (before.configuration !== configuration) this.#logChange(before.configuration, state)
+    if (before.configuration !== configuration) this.#logChange(before.configuration, state, nowMs)
     if (before.silences !== silences) this.#logSilences(state, nowMs)
   }
 
@@ -103,11 +113,11 @@ export class ReplacementReports {
     this.#parts.run(Effect.annotateLogs(line, { node: this.#parts.id, member }))
   }
 
-  #logChange(before: Configuration, state: LeaderState): void {
+  #logChange(before: Configuration, state: LeaderState, nowMs: number): void {
     const made = Replacements.ownChange(before, state)
     if (made === undefined) return
     const { removed, spare } = made
-    const reason = `because it has been silent for ${duration(state.settings.replaceAfterMs)}`
+    const reason = `because it ${causeOf(state, removed, nowMs).fault} for ${duration(state.settings.replaceAfterMs)}`
     const text = spare === undefined
       ? `removes the learner ${removed}, ${reason}`
       : `replaces the voter ${removed} by ${spare}, ${reason}`
@@ -131,7 +141,7 @@ export class ReplacementReports {
       const logged = this.#logged.get(id)
       if (logged === stage || logged === "Overdue") continue
       this.#logged.set(id, stage)
-      this.#log(Effect.logWarning(describeSilence(state, member)), id)
+      this.#log(Effect.logWarning(describeSilence(state, member, nowMs)), id)
     }
   }
 }

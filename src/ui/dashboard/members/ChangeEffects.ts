@@ -1,6 +1,6 @@
 /** Says in plain sentences what a change of the members does, and whether it is safe. */
 import { majority } from "../../../domain/Quorum.ts"
-import { type Pair, spareDespite } from "../../../server/health/RefusedPairs.ts"
+import * as Tolerance from "../../../server/health/Tolerance.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import type { MemberChange, Preview, Voters } from "./MemberChange.ts"
 
@@ -13,8 +13,7 @@ export interface Situation {
   readonly silent: ReadonlySet<string>
   /** The members that answer, but that the leader reports as too slow to store log entries. */
   readonly notStoring: ReadonlySet<string>
-  /** Pairs of voters that both answer the dashboard, but refuse each other's connections. */
-  readonly refusing?: ReadonlyArray<Pair>
+  readonly faults: Tolerance.Faults
   /**
    * True if the cluster already has the number of voters that `--keep-voters` asks for. A new
    * server then waits as a spare.
@@ -57,13 +56,11 @@ export interface Verdict {
  * Judges whether a change is safe, by how many more servers may fail afterwards. Servers that are
  * already down count as failed.
  */
-export const judge = ({ after, before }: Preview, { notStoring, refusing = [], silent }: Situation): Verdict => {
+export const judge = ({ after, before }: Preview, { faults, notStoring, silent }: Situation): Verdict => {
   const isDown = (id: string): boolean => silent.has(id) || notStoring.has(id)
   const down = after.voters.filter((id) => isDown(id) && before.voters.includes(id))
-  const among = ({ voters }: Voters) =>
-    refusing.filter((pair) => pair.every((id) => voters.includes(id) && !isDown(id)))
-  const spare = spareDespite(among(after), after.mayFail - down.length)
-  const spareBefore = spareDespite(among(before), before.mayFail - before.voters.filter(isDown).length)
+  const spare = Tolerance.mayFail(after, faults)
+  const spareBefore = Tolerance.mayFail(before, faults)
   const failure = down.length === 0 ? "one failure" : "one more failure"
   const verb = down.every((id) => silent.has(id)) ? "answer" : "store entries"
   const why = down.length === 0 ? "" : `${listed(down)} ${down.length === 1 ? "does" : "do"} not ${verb} now. `
@@ -144,14 +141,20 @@ export const doneText = (change: MemberChange, { hasAllVoters }: Pick<Situation,
 }
 
 /** Example: "2 of 3 voters must run, so 1 may fail." */
-export const describeQuorum = (voters: number, hasLeader: boolean, refusing: ReadonlyArray<Pair> = []): string => {
-  const needed = majority(voters)
-  if (!hasLeader) {
-    return `No server leads, so members can't be added or removed. ${needed} of ${voters} voters must run.`
-  }
-  if (voters === 1) return "The only voter must always run. With three, one may fail."
-  const but = refusing.length === 0 ? "" : " and some refuse each other,"
-  return `${needed} of ${voters} voters must run,${but} so ${
-    inWords(spareDespite(refusing, voters - needed))
-  } may fail.`
+export const describeQuorum = (
+  configuration: Tolerance.Voters,
+  hasLeader: boolean,
+  faults: Tolerance.Faults
+): string => {
+  const { voters } = configuration
+  const rule = `${majority(voters.length)} of ${voters.length} voters must run`
+  if (!hasLeader) return `No server leads, so members can't be added or removed. ${rule}.`
+  if (voters.length === 1) return "The only voter must always run. With three, one may fail."
+  const facts = [
+    rule,
+    ...faults.failed.map((id) => `${id} has failed`),
+    ...faults.withoutMemory.map((id) => `the memory of ${id} is full`),
+    ...Tolerance.separatedAmong(voters, faults).map(([a, b]) => `${a} is cut off from ${b}`)
+  ]
+  return `${listed(facts)}, so ${inWords(Math.max(0, Tolerance.mayFail(configuration, faults)))} may fail.`
 }

@@ -1,6 +1,5 @@
 /** The members of the cluster as the page sees them now. */
 import * as ClusterHealth from "../../../server/health/ClusterHealth.ts"
-import { findPairs } from "../../../server/health/RefusedPairs.ts"
 import { findSpares } from "../../../server/health/SilentMembers.ts"
 import { hasAllVoters } from "../../../services/status/KeptVoters.ts"
 import { databasesIn } from "../../../services/status/MachineStatus.ts"
@@ -14,6 +13,7 @@ import type { Needs } from "./NewServer.ts"
 
 export interface Members extends Situation {
   readonly members: ReadonlyArray<Member>
+  readonly configuration: ServerStatus["configuration"]
   readonly spares: ReadonlyArray<string>
   readonly leaderStatus: ServerStatus | undefined
   readonly needs: Needs
@@ -30,6 +30,7 @@ export const useSituation = (): Members | undefined => {
   }
   return {
     members,
+    configuration: ClusterHealth.findConfiguration(answers).configuration,
     leader: view.leader,
     leaderStatus: answers.leader,
     spares: findSpares(answers),
@@ -43,10 +44,7 @@ export const useSituation = (): Members | undefined => {
     notStoring: new Set(
       members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))
     ),
-    refusing: findPairs(
-      ClusterHealth.currentStatuses(answers),
-      members.filter(({ id, role }) => role === "voter" && isUp(id)).map(({ id }) => id)
-    ),
+    faults: ClusterHealth.findFaults(answers),
     silent: new Set(members.map(({ id }) => id).filter((id) => id !== view.leader && !isUp(id)))
   }
 }

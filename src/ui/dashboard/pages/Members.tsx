@@ -19,14 +19,14 @@ export const Members = (): VNode => {
     setResult(text)
     close()
   }
-  const voters = situation.members.filter(({ role }) => role === "voter").length
+  const { configuration, faults, leader } = situation
   return (
     <section class="panel members" aria-labelledby="members-title">
       <div class="top">
         <h2 id="members-title">Members</h2>
-        {voters === 0
+        {configuration.voters.length === 0
           ? null
-          : <span class="muted">{describeQuorum(voters, situation.leader !== null, situation.refusing)}</span>}
+          : <span class="muted">{describeQuorum(configuration, leader !== null, faults)}</span>}
         <button type="button" class="primary" onClick={() => choose("add")}>Add a server…</button>
       </div>
       {describeKeeping(situation.leaderStatus).map((line) => (
