@@ -6,7 +6,11 @@ const euros = {
   apply: (state: { sum: number }, add: number) => state.sum += add,
   query: (state: { sum: number }) => state.sum
 }
-const cents = upgrade(euros, euros, { state: ({ sum }) => ({ sum: 100 * sum }), command: (add) => 100 * add })
+const cents = upgrade(
+  euros,
+  { ...euros, version: 2 },
+  { state: ({ sum }) => ({ sum: 100 * sum }), command: (add) => 100 * add }
+)
 
 describe("a client of an upgraded plain object", () => {
   it("has the served version, unless it names another", async () => {

@@ -16,8 +16,9 @@ const Book = Schema.TaggedStruct("Book", { amount: Schema.Int })
 const schemas = { command: Book, result: Schema.Boolean, query: Schema.Void, answer: Schema.Int }
 const withBalance = { ...schemas, state: Schema.Struct({ balance: Schema.Int }), initial: { balance: 0 } }
 
-const ledger = (lowest: number) =>
+const ledger = (lowest: number, version = 1) =>
   StateMachine.make({
+    version,
     ...withBalance,
     apply: ({ balance }, { amount }) =>
       balance + amount < lowest
@@ -28,7 +29,8 @@ const ledger = (lowest: number) =>
 
 const Ledger = ledger(-Infinity)
 
-const Renamed = StateMachine.make({
+const renamed = (version: number) => StateMachine.make({
+  version,
   ...schemas,
   state: Schema.Struct({ total: Schema.Int }),
   initial: { total: 0 },
@@ -43,7 +45,7 @@ const deploy = <S>(machine: StateMachine.Machine<S, typeof Book.Type, boolean, v
   Simulation.check(machine, clients, { ...options, previous })
 
 const renaming = (total: (balance: number) => number) =>
-  StateMachine.upgrade(Ledger, Renamed, { state: ({ balance }) => ({ total: total(balance) }) })
+  StateMachine.upgrade(Ledger, renamed(2), { state: ({ balance }) => ({ total: total(balance) }) })
 
 const Close = Schema.TaggedStruct("Close", { days: Schema.Int })
 const CloseSoon = Schema.TaggedStruct("Close", { days: Schema.Int.check(Schema.isLessThan(7)) })
@@ -61,8 +63,9 @@ const closing = (...more: Array<typeof Close>) =>
   })
 
 /** Sends a reminder each day, once it has had a command. */
-const reminding = <C>(command: Schema.Codec<C, unknown>) =>
+const reminding = <C>(command: Schema.Codec<C, unknown>, version = 1) =>
   StateMachine.make({
+    version,
     ...schemas,
     command,
     state: Schema.Int,
@@ -94,7 +97,7 @@ const mistakes: Record<string, Mistake> = {
   },
   "a renamed field": {
     message: /both programs can read what is stored\n.*total.*upgrade/s,
-    check: (isRight, options) => deploy(isRight ? renaming((balance) => balance) : Renamed, options)
+    check: (isRight, options) => deploy(isRight ? renaming((balance) => balance) : renamed(1), options)
   },
   "a wider check, unlike a new command": {
     message: /both programs can read.*another schema: .*Close.*days has isLessThan/s,
@@ -126,7 +129,7 @@ const mistakes: Record<string, Mistake> = {
     message: /version 1 still runs: .*timers.*function command/,
     check: (isRight, options) => {
       const machine = reminding(Book)
-      const next = StateMachine.upgrade(machine, reminding(Schema.String), isRight ? { command: () => "Ada" } : {})
+      const next = StateMachine.upgrade(machine, reminding(Schema.String, 2), isRight ? { command: () => "Ada" } : {})
       return Simulation.check(
         next,
         { ...clients, command: () => "Bob" },
@@ -140,7 +143,7 @@ const mistakes: Record<string, Mistake> = {
       const command = (): never => {
         throw new TypeError("too old")
       }
-      const next = StateMachine.upgrade(Ledger, ledger(0), { command })
+      const next = StateMachine.upgrade(Ledger, ledger(0, 2), { command })
       return Simulation.check(next, { ...clients, isRefusal: () => isRight }, { ...options, previous })
     }
   },
@@ -160,15 +163,16 @@ const mistakes: Record<string, Mistake> = {
   "events without a conversion": {
     message: /a switch keeps the events\n/,
     check: (isRight, options) => {
-      const emitting = (event: Schema.Codec<unknown, unknown>, one: unknown) =>
+      const emitting = (event: Schema.Codec<unknown, unknown>, one: unknown, version = 1) =>
         StateMachine.make({
+          version,
           ...withBalance,
           event,
           apply: (state) => ({ state, result: true, events: [one] }),
           respond: () => 0
         })
       const machine = emitting(Schema.Int, 1)
-      const next = StateMachine.upgrade(machine, emitting(Schema.String, "1"), isRight ? { event: String } : {})
+      const next = StateMachine.upgrade(machine, emitting(Schema.String, "1", 2), isRight ? { event: String } : {})
       return Simulation.check(next, clients, { ...options, previous: { ...clients, machine } })
     }
   },

@@ -4,8 +4,9 @@ import * as Schema from "effect/Schema"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
-const counter = (unit: string) =>
+const counter = (unit: string, version = 1) =>
   StateMachine.make({
+    version,
     command: Schema.Int,
     result: Schema.Void,
     query: Schema.Void,
@@ -48,7 +49,7 @@ it.effect("a node gets other machines beside the store, and goes on if an option
 it.effect("an invariant sees only the commands of the newest version", () =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
-    const Cents = StateMachine.upgrade(Old, New, { state: (total) => 100 * total })
+    const Cents = StateMachine.upgrade(Old, counter("new", 2), { state: (total) => 100 * total })
     const seen = new Set<number>()
     const stateMachine = TestCluster.withInvariant(Cents, (total) => seen.add(total).size > 0)
     yield* Old.on(cluster.client).propose(3)

@@ -11,13 +11,15 @@ import * as RaftClient from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { refusalOf, run, serving, take } from "../../../services/machine/requests/programs.ts"
 
-const First = StateMachine.reducer({
+const counter = (version: number) => StateMachine.reducer({
+  version,
   command: Schema.Int,
   state: Schema.Int,
   initial: 0,
   apply: (sum, add) => sum + add
 })
-const Second = StateMachine.upgrade(First, First, { command: Math.abs })
+const First = counter(1)
+const Second = StateMachine.upgrade(First, counter(2), { command: Math.abs })
 
 const isBare = (request: Uint8Array): boolean => stripAddressed(request) === request
 

@@ -22,12 +22,16 @@ const reached = (state: number) => ({ state, result: state, events: [state] })
 const respond = (total: number): number => total
 const Add = Schema.Struct({ add: Schema.Int })
 
-const First = StateMachine.make({ ...shared, command: Add, apply: (total, { add }) => reached(total + add), respond })
+const adding = (version: number) =>
+  StateMachine.make({ ...shared, version, command: Add, apply: (total, { add }) => reached(total + add), respond })
+
+const First = adding(1)
 
 const Second = StateMachine.upgrade(
   First,
   StateMachine.make({
     ...shared,
+    version: 2,
     command: Schema.Struct({ add: Schema.Int, times: Schema.Int }),
     apply: (total, { add, times }) => reached(total + add * times),
     respond,
@@ -45,6 +49,7 @@ const InWords = StateMachine.upgrade(
   First,
   StateMachine.make({
     ...shared,
+    version: 2,
     command: Add,
     result: Schema.String,
     answer: Schema.String,
@@ -112,7 +117,7 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
       const { propose, read } = StateMachine.protocol({ ...shared, command: Add, version: 2 }).on(client, name)
       assert.deepInclude(yield* refusalOf(propose({ add: 5 })), { reason: "TooNew", outcome: "not-applied" })
       assert.strictEqual(yield* run(read()), 1)
-      yield* deploy(StateMachine.upgrade(First, First, { command: ({ add }) => ({ add: 100 * add }) }))
+      yield* deploy(StateMachine.upgrade(First, adding(2), { command: ({ add }) => ({ add: 100 * add }) }))
       assert.strictEqual(yield* run(propose({ add: 5 })), 6)
     }))
 
@@ -251,7 +256,11 @@ describe("an upgrade of a plain object", () => {
       }
       const { client, deploy, node } = yield* serving(PlainMachine.make(first), "till")
       yield* run(PlainMachine.on(client, "till", first).propose(1))
-      yield* deploy(PlainMachine.make(PlainMachine.upgrade(first, first, { event: () => assert.fail("too old") })))
+      yield* deploy(
+        PlainMachine.make(
+          PlainMachine.upgrade(first, { ...first, version: 2 }, { event: () => assert.fail("too old") })
+        )
+      )
       const [versions] = (yield* node().status).machineVersions ?? []
       assert.strictEqual(versions?.running, 1)
       assert.include(versions?.failure, "the function event failed")
@@ -260,10 +269,11 @@ describe("an upgrade of a plain object", () => {
   it.effect("tells equal commands of two versions apart", () =>
     Effect.gen(function*() {
       const euros = { initial: { sum: 0 }, apply: (state: { sum: number }, add: number) => state.sum += add }
-      const cents = PlainMachine.upgrade(euros, euros, {
-        state: ({ sum }) => ({ sum: 100 * sum }),
-        command: (add) => 100 * add
-      })
+      const cents = PlainMachine.upgrade(
+        euros,
+        { ...euros, version: 2 },
+        { state: ({ sum }) => ({ sum: 100 * sum }), command: (add) => 100 * add }
+      )
       const { client, deploy } = yield* serving(PlainMachine.make(euros), "till")
       const older = PlainMachine.on(client, "till")
       const newer = PlainMachine.on(client, "till", cents)

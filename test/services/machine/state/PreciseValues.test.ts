@@ -174,8 +174,9 @@ const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["Defect", Schema.Defect(), new Error("a")]
 ]
 
-const holding = (initial: unknown) =>
+const holding = (initial: unknown, version = 1) =>
   StateMachine.make({
+    version,
     command: Schema.Void,
     result: Schema.Void,
     query: Schema.Void,
@@ -225,7 +226,7 @@ describe("untyped instances", () => {
       seen.push(old)
       return old instanceof Map ? Option.some(1n) : old
     }
-    const second = StateMachine.upgrade(holding(map), holding(0), { state })
+    const second = StateMachine.upgrade(holding(map), holding(0, 2), { state })
     return Effect.gen(function*() {
       const { apply, nodeHooks } = yield* StateMachine.StateMachine
       const trial = nodeHooks?.versions?.tryNext ?? Effect.die("no versions")
@@ -235,7 +236,7 @@ describe("untyped instances", () => {
       yield* apply([{ index: 3 as LogIndex, term: 1 as Term, command: VersionEntries.encode(2) }])
       assert.strictEqual((yield* trial)._tag, "Converted")
       assert.deepStrictEqual(seen, [{}, map, Option.some(1n)])
-    }).pipe(Effect.provide(StateMachine.upgrade(second, holding(0), { state }).layer))
+    }).pipe(Effect.provide(StateMachine.upgrade(second, holding(0, 3), { state }).layer))
   })
 })
 

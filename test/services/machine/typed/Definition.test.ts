@@ -11,6 +11,7 @@ const Total = reducer({
 })
 
 const Money = reducer({
+  version: 2,
   command: Schema.TaggedUnion({ Add: { cents: Schema.Int }, Clear: {} }),
   state: Schema.Struct({ cents: Schema.Int, unit: Schema.Literals(["EUR", "USD"]) }),
   initial: { cents: 0, unit: "EUR" },
@@ -18,7 +19,7 @@ const Money = reducer({
 })
 
 it("an upgrade has the types of its next version, and needs state if the states differ", () => {
-  const both = upgrade(upgrade(Total, Total), Money, {
+  const both = upgrade(Total, Money, {
     state: ({ total }) => ({ cents: total, unit: "EUR" }),
     command: (cents) => ({ _tag: "Add", cents })
   })
@@ -42,6 +43,8 @@ it.each([
   ["two results of", () => upgrade(Total.layer as unknown as typeof Total, Total)],
   ["stat", () => upgrade(Total, Total, Object({ stat: String }))],
   ["command must be a function", () => upgrade(Total, Total, Object({ command: 1 }))],
+  ["add \"version: 2\"", () => upgrade(Total, Total, { state: ({ total }) => ({ total: 100 * total }) })],
+  ["add \"version: 3\"", () => upgrade(upgrade(Total, Total), Total, { command: (euros) => 100 * euros })],
   ["is an upgrade itself", () => upgrade(versionOf(1), chainOf(2, 3))],
   ["version 3 cannot follow version 1", () => upgrade(versionOf(1), versionOf(3))],
   ["fewer levels", () => upgrade(versionOf(1, { levels: [() => false] }), versionOf(2), conversionsTo(2))],

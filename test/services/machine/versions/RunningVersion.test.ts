@@ -215,7 +215,9 @@ it.effect("a plain object can drop its events", () =>
       apply: (_: object, one: number, at: { index: number; emit?: (event: number) => void }) => at.emit?.(one)
     }
     for (const [event, outcome] of [[undefined, "Failed"], [StateMachine.dropEvents, "Converted"]] as const) {
-      const machine = PlainMachine.reducerOf(PlainMachine.upgrade(first, { initial: {}, apply: () => 0 }, { event }))
+      const machine = PlainMachine.reducerOf(
+        PlainMachine.upgrade(first, { version: 2, initial: {}, apply: () => 0 }, { event })
+      )
       const { apply, versions } = yield* built(machine)
       yield* apply(chainOfMachine(machine)[0].codecs.command.encode(1))
       assert.strictEqual((yield* versions.tryNext)._tag, outcome)
@@ -271,7 +273,7 @@ describe("a plain object", () => {
 
   it.effect("is upgraded in a chain", () =>
     Effect.gen(function*() {
-      const both = PlainMachine.upgrade(first, second, { state: ({ n }) => ({ all: [n] }) })
+      const both = PlainMachine.upgrade(first, { ...second, version: 2 }, { state: ({ n }) => ({ all: [n] }) })
       const { apply, state } = yield* built(PlainMachine.make(PlainMachine.upgrade(both, second)))
       yield* apply(nothing, switchTo(2), nothing, switchTo(3), nothing)
       assert.strictEqual(state(), JSON.stringify({ all: [2, 0, 0] }))
@@ -284,7 +286,7 @@ describe("a plain object", () => {
       const cycle: Array<unknown> = []
       cycle.push(cycle)
       for (const all of [[NaN], [undefined], [{ at: new Date(0) }], cycle]) {
-        const machine = PlainMachine.upgrade(first, second, { state: () => ({ all }) })
+        const machine = PlainMachine.upgrade(first, { ...second, version: 2 }, { state: () => ({ all }) })
         const { versions } = yield* built(PlainMachine.make(machine))
         assert.match(JSON.stringify(yield* versions.tryNext), /state\.all\[0\].*JSON can't keep/)
       }

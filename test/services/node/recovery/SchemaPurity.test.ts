@@ -19,8 +19,9 @@ import { serving } from "../ledger.ts"
 class Seat extends Schema.Class<Seat>("Seat")({ n: Schema.Int }) {}
 const Plain = Schema.Struct(Seat.fields)
 
-const seats = (key: Schema.Codec<{ readonly n: number }>, command: Schema.Codec<number> = Schema.Int) =>
+const seats = (key: Schema.Codec<{ readonly n: number }>, command: Schema.Codec<number> = Schema.Int, version = 1) =>
   StateMachine.make({
+    version,
     command,
     result: Schema.Int,
     query: Schema.Void,
@@ -102,11 +103,11 @@ describe.each([undefined, "seats"])("a machine with the name %s", (name) => {
     "does not switch to classes as keys",
     inCluster({ size: 1 }, function*() {
       const book = server()
-      const emptying = (next: ReturnType<typeof seats>) =>
-        StateMachine.upgrade(seats(Plain), next, { state: () => HashSet.empty() })
+      const emptying = (key: Parameters<typeof seats>[0]) =>
+        StateMachine.upgrade(seats(Plain), seats(key, Schema.Int, 2), { state: () => HashSet.empty() })
       yield* book(seats(Plain), 1)
-      assert.strictEqual(yield* book(emptying(seats(Seat)), 2), "2")
-      assert.strictEqual(yield* book(emptying(seats(Plain)), 3), "1")
+      assert.strictEqual(yield* book(emptying(Seat), 2), "2")
+      assert.strictEqual(yield* book(emptying(Plain), 3), "1")
     })
   )
 

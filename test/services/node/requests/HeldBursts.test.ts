@@ -249,7 +249,7 @@ it.effect("held commands wait for a switch of versions", () => {
   const heap = new FakeHeap(heapBytes)
   heap.usedShare = 0
   const first = { initial: { n: 0 }, apply: (state: { n: number }, amount: number) => state.n += amount }
-  const second = PlainMachine.upgrade(first, { ...first }, { isKnown: () => true, state: (old) => old })
+  const second = PlainMachine.upgrade(first, { ...first, version: 2 }, { isKnown: () => true, state: (old) => old })
   const machines = { sum: PlainMachine.make(second) }
   return Effect.gen(function*() {
     const network = { delayMsMin: 1, delayMsMax: 20 }

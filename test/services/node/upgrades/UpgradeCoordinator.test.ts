@@ -23,13 +23,17 @@ const first = {
 const second = { initial: { size: 500 }, apply: (state: { size: number }, count: number) => state.size += 10 * count }
 
 const upgraded = (onConversion = (): void => {}) =>
-  PlainMachine.upgrade(first, second, {
-    isKnown: () => true,
-    state: ({ text }) => {
-      onConversion()
-      return { size: text.length }
+  PlainMachine.upgrade(
+    first,
+    { ...second, version: 2 },
+    {
+      isKnown: () => true,
+      state: ({ text }) => {
+        onConversion()
+        return { size: text.length }
+      }
     }
-  })
+  )
 
 const program = (machine: PlainMachine.PlainMachine) => ({ machines: { sum: PlainMachine.make(machine) } })
 
@@ -65,7 +69,7 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
       assert.strictEqual(yield* add(cluster, first), 2)
       yield* deploy(cluster, upgraded(), [leader])
       assert.strictEqual(yield* add(cluster, first), 12)
-      yield* deploy(cluster, PlainMachine.upgrade(first, second, { state: () => ({ size: -1 }) }))
+      yield* deploy(cluster, PlainMachine.upgrade(first, { ...second, version: 2 }, { state: () => ({ size: -1 }) }))
       assert.strictEqual(yield* add(cluster, upgraded()), 22)
       yield* deploy(cluster, { ...second, version: 2 })
       assert.strictEqual(yield* add(cluster, upgraded()), 32)
@@ -105,9 +109,11 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
     return Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...program(first) })
       yield* add(cluster, first, 250_000)
-      const third = PlainMachine.upgrade(PlainMachine.upgrade(first, first), second, {
-        state: ({ text }) => ({ size: text.length })
-      })
+      const third = PlainMachine.upgrade(
+        PlainMachine.upgrade(first, first),
+        { ...second, version: 3 },
+        { state: ({ text }) => ({ size: text.length }) }
+      )
       yield* TestCluster.whileTimePasses(cluster.node("n1").takeSnapshot)
       yield* deploy(cluster, third)
       const status = (yield* cluster.node("n1").status).machineVersions?.[0]

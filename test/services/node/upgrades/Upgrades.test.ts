@@ -35,10 +35,10 @@ const First = StateMachine.make({
 })
 
 /** Has other types, and counts each command ten times. */
-const second = <A>(add: Schema.Codec<A>, numbered: { readonly version?: number } = {}) =>
+const second = <A>(add: Schema.Codec<A>) =>
   StateMachine.make({
     ...common,
-    ...numbered,
+    version: 2,
     command: Schema.Struct({ add }),
     state: Schema.Struct({ total: Schema.Int }),
     initial: { total: 500 },
@@ -53,7 +53,7 @@ const upgraded = (state: (sum: number) => { readonly total: number }) =>
   StateMachine.upgrade(First, second(Schema.String), { state, command: ({ add }) => ({ add: String(add) }) })
 
 const Second = upgraded((total) => ({ total }))
-const OnlySecond = second(Schema.String, { version: 2 })
+const OnlySecond = second(Schema.String)
 const Throwing = upgraded(() => {
   throw new Error("no such account")
 })
@@ -106,7 +106,7 @@ describe.each([{ name: undefined }, { name: "sum" }])(
         assert.strictEqual(yield* addSecond(cluster), 12)
         assert.deepInclude(yield* versionsOf(cluster), { running: 2, needed: 2, waitsFor: [] })
         assert.include(yield* refusalOf(cluster, "n1", First), "needs version 2")
-        assert.include(yield* refusalOf(cluster, "n1", second(Schema.Int, { version: 2 })), "a different command")
+        assert.include(yield* refusalOf(cluster, "n1", second(Schema.Int)), "a different command")
         yield* deploy(cluster, OnlySecond)
         assert.strictEqual(yield* addSecond(cluster), 22)
       }))
