@@ -249,11 +249,13 @@ export const read = <V>(
 }
 
 /**
- * V8's errors for stack and memory limits. Whether they occur depends on the server's version of
- * Node, flags and load. Other range errors, such as an array length of -1, occur on every server.
+ * V8's whole messages for a lack of stack or memory, which depends on the server's flags and load.
+ * A part of a message proves nothing, because it may be a customer's text.
+ *
+ * V8's fixed limits, such as the greatest length of a string, don't belong here. Every server meets
+ * them at the same command, so a large number in a payload would stop all servers.
  */
-const resourceLimits =
-  /maximum call stack|out of memory|allocation failed|invalid string length|maximum (?:\w+ )?size exceeded/i
+const shortages: ReadonlySet<string> = new Set(["Maximum call stack size exceeded", "Array buffer allocation failed"])
 
 /**
  * True for an error, such as a stack overflow, that other servers might not get for the same
@@ -261,7 +263,7 @@ const resourceLimits =
  */
 export const isLocal = (error: unknown): boolean => {
   for (let cause = error, depth = 0; cause instanceof Error && depth < 10; cause = cause.cause, depth++) {
-    if (cause instanceof RangeError && resourceLimits.test(cause.message)) return true
+    if (cause instanceof RangeError && shortages.has(cause.message)) return true
   }
   return false
 }

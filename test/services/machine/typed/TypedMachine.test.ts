@@ -117,6 +117,27 @@ describe("a command at which apply throws", () => {
       assert.strictEqual(yield* machine.read("total"), 1)
     }))
 
+  it.effect.each(
+    [
+      ["a handler's own words", () => throws(new RangeError("maximum order size exceeded"))],
+      ["a customer's text", () => throws(new RangeError("no item Maximum call stack size exceeded"))],
+      ["a text in a cause", () => throws(new Error("no", { cause: new RangeError("the printer is out of memory") }))],
+      ["too long a string", () => "x".repeat(2 ** 31).length],
+      ["too large a bigint", () => Number(1n << 2n ** 31n)]
+    ] as const
+  )("only fails if every server gets the same RangeError: %s", ([, fail]) =>
+    Effect.gen(function*() {
+      const machine = yield* started(StateMachine.reducer({
+        command: Schema.Boolean,
+        state: Schema.Int,
+        initial: 0,
+        apply: (total, fails) => fails ? fail() : total + 1
+      }))
+      assert.strictEqual((yield* Effect.flip(machine.propose(true))).reason, "Failed")
+      yield* machine.propose(false)
+      assert.strictEqual(yield* machine.read(), 1)
+    }))
+
   it.effect("stops the node if other servers may be able to apply it", () =>
     Effect.gen(function*() {
       const machine = yield* started(Fragile)
