@@ -47,16 +47,15 @@ const restored = Effect.fnUntraced(function*(options: Options, content: Content)
   const recorder = new Recorder(options)
   const { service } = recorder
   const names = new Set<string>(isAlone ? [name] : [])
-  const machine: Service = isAlone
-    ? Replay.guarded(service, Number.MAX_SAFE_INTEGER)
-    : besideStore(name, service, names)
+  const hosted: Service = isAlone ? service : besideStore(name, service, names)
   // Read the whole snapshot first, to verify the checksum at its end. The restore may stop reading
   // before the checksum, or fail at damaged bytes with a misleading error.
   yield* Stream.runDrain(content)
-  const { level, needsReplay, sessions } = yield* restoreContent(machine, content)
+  const { level, needsReplay, sessions } = yield* restoreContent(hosted, content)
   if (needsReplay) {
     return yield* notKept("this directory was restored, and has not run since; replay the archive instead")
   }
+  const machine = isAlone ? Replay.guarded(service, Number.MAX_SAFE_INTEGER) : hosted
   const own = service.stateHashing as StateHashing
   const hashing: StateHashing = isAlone ? own : Object.create(own, { name: { value: name } })
   return { machine, recorder, running: recorder.running, names, hashing, level, sessions }

@@ -14,8 +14,7 @@ import { declarable } from "../machine/compatibility/Agreement.ts"
 import * as CommandGuard from "../machine/compatibility/CommandGuard.ts"
 import { isTooNew } from "../machine/compatibility/CommandLevels.ts"
 import * as FirstStates from "../machine/compatibility/FirstStates.ts"
-import { stateChangesSince } from "../machine/compatibility/StartupCheck.ts"
-import { keepState, refused, restoring } from "../machine/compatibility/StateRestoring.ts"
+import { keepState, refused, restoring, stateChangesSince } from "../machine/compatibility/StateRestoring.ts"
 import { owning } from "../machine/decorators/OwnedResults.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
@@ -420,7 +419,7 @@ export class NamedMachine implements Hosted {
     const restored = format === undefined
       ? this.machine.restore(content)
       : Effect.flatMap(
-        Effect.orDie(stateChangesSince(state === undefined ? {} : { state }, format)),
+        Effect.orDie(stateChangesSince(state, format)),
         (changes) => restoring(this.machine, format, (machine) => machine.restore(content), changes?.lost)
       )
     return Effect.map(Effect.annotateLogs(restored, { machine: this.name }), () => {

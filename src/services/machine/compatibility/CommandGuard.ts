@@ -245,7 +245,16 @@ export class CommandGuard {
    */
   get #isUnsure(): boolean {
     if (this.#options.reader.formatOf(this.#version) === undefined) return false
-    return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.reader.checks.takesDeclarations)
+    if (this.#hasOtherWriters) return true
+    return (this.#notes.isUnsure || this.#isUndeclared) && this.#options.reader.checks.takesDeclarations
+  }
+
+  /** True if only the notes have this program's schema, so that an archive would lack it. */
+  get #isUndeclared(): boolean {
+    const versions = this.#options.machine.nodeHooks?.versions
+    if (versions === undefined) return false
+    const layout = versions.declared()
+    return layout === undefined || !SchemaNotes.isSame(layout, this.#format.command)
   }
 
   #note(notes: SchemaNotes.Notes): void {
@@ -325,6 +334,7 @@ export class CommandGuard {
       // Ignore a declaration for another version. A new leader may declare its schema before it has
       // applied a switch of versions that is earlier in the log.
       if (declared === undefined || (declared.version ?? 1) !== this.#version) return Effect.void
+      this.#options.machine.nodeHooks?.versions?.onDeclared(declared.form)
       const writers = SchemaNotes.withWriter(this.#notes.writers, { from: index + 1, ...declared, isAlone: true })
       this.#note({ ...this.#notes, writers, isUnsure: false })
       return this.#trySave

@@ -19,7 +19,6 @@ import { owning } from "../decorators/OwnedResults.ts"
 import { commandIn } from "../encoding/EntryCommand.ts"
 import { isOpening } from "../encoding/NamedRequests.ts"
 import * as Reply from "../encoding/Reply.ts"
-import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { CommandChecks, Stored } from "../interface/CommandChecks.ts"
@@ -30,7 +29,7 @@ import * as CommandLevels from "./CommandLevels.ts"
 import * as FirstStates from "./FirstStates.ts"
 import * as NeededKeys from "./NeededKeys.ts"
 import * as NeededVersions from "./NeededVersions.ts"
-import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
+import { keepState, refused, type Restore, restoring, stateChangesSince } from "./StateRestoring.ts"
 
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or declare the change with upgrade (docs/change-machines.md). Or ${CommandGuard.replaceCommands}`
@@ -249,24 +248,6 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
 })
 
 /**
- * Returns the changes in the schema of the state. Fails if this program would misread a stored
- * state.
- */
-export const stateChangesSince = (
-  noted: Pick<SchemaNotes.Notes, "state"> | undefined,
-  { state }: Format
-): Effect.Effect<SchemaChanges.Changes | undefined, StorageError> => {
-  const changes = noted?.state === undefined || state === undefined
-    ? undefined
-    : SchemaChanges.between(noted.state, state, "state")
-  return changes?.misread === undefined
-    ? Effect.succeed(changes)
-    : Effect.fail(
-      refused(`this program's schema of the state does not fit the stored one: ${changes.misread}`, keepState)
-    )
-}
-
-/**
  * Runs `stateChangesSince` for each version of the machine whose state schema is in the notes,
  * because the snapshot may be of any of them. Returns the first part of a stored state that this
  * program's schemas lack, if any.
@@ -275,7 +256,7 @@ const lostPartSince = Effect.fnUntraced(function*(noted: SchemaNotes.Notes | und
   let lost: string | undefined
   for (const [version, state] of Object.entries({ 1: noted?.state, ...noted?.laterStates })) {
     const format = reader.formatOf(Number(version))
-    const changes = state && format && (yield* stateChangesSince({ state }, format))
+    const changes = state && format && (yield* stateChangesSince(state, format))
     lost ??= changes?.lost
   }
   return lost

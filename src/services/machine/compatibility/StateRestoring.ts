@@ -3,6 +3,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { StorageError } from "../../Storage.ts"
 import * as Reply from "../encoding/Reply.ts"
+import * as SchemaChanges from "../encoding/SchemaChanges.ts"
+import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 
@@ -30,6 +32,24 @@ export const refused = (problem: string, advice: string): StorageError =>
 export const keepState =
   "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Or declare the change with upgrade. Until then, start the version that last ran "
   + "here, which can read this state"
+
+/**
+ * Returns the changes in the schema of the state. Fails if this program would misread a stored
+ * state.
+ */
+export const stateChangesSince = (
+  stored: SchemaLayout | undefined,
+  { state }: Format
+): Effect.Effect<SchemaChanges.Changes | undefined, StorageError> => {
+  const changes = stored === undefined || state === undefined
+    ? undefined
+    : SchemaChanges.between(stored, state, "state")
+  return changes?.misread === undefined
+    ? Effect.succeed(changes)
+    : Effect.fail(
+      refused(`this program's schema of the state does not fit the stored one: ${changes.misread}`, keepState)
+    )
+}
 
 export type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>
 

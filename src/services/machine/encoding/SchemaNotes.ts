@@ -2,7 +2,7 @@
  * Records the schemas that the commands of a log were written with, in notes that a node keeps
  * beside its log and in declarations that leaders write into the log.
  *
- * If the command schema has changed since the log began, a new leader writes a *declaration* before
+ * Unless the log has declared its command schema already, a leader writes a *declaration* before
  * its first command. It states the leader's schema, limited to the parts that all members know. A
  * declaration is a command that starts with the byte 0, which no value in SchemaBinary does. So a
  * server that doesn't know declarations fails to decode one, and its state stays the same.

@@ -4,6 +4,7 @@
  * (`VersionEntries.ts`).
  */
 import type * as Effect from "effect/Effect"
+import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Format } from "./Extensions.ts"
 
 /**
@@ -52,6 +53,14 @@ export interface UpgradeHooks {
    * `beginning` returns.
    */
   readonly hasCommands: () => boolean
+  /**
+   * The layout that the log has last declared for the commands of the running version, if the
+   * machine runs alone. Snapshots keep it, so that a replay from an archive knows how the commands
+   * after the snapshot were written.
+   */
+  readonly declared: () => SchemaLayout | undefined
+  /** Records the layout of a declaration that is about to be applied. */
+  readonly onDeclared: (layout: SchemaLayout) => void
   /**
    * Counts the event consumers that were dropped while this process ran. Events that a consumer
    * hasn't handled can make `tryNext` fail, so it is worth trying again when this count changes.

@@ -57,7 +57,7 @@ export class Consumers {
   }
 
   idOf(index: LogIndex, place: number): string {
-    return this.#history.ids.idOf(index, place)
+    return this.#history.idOf(index, place)
   }
 
   /**

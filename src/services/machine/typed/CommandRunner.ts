@@ -26,9 +26,10 @@ import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
+import * as TimerEventIds from "../subscriptions/TimerEventIds.ts"
 import { excusedWarning, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
 import type { ResultSum } from "./ResultSum.ts"
-import type { Timers } from "./Timers.ts"
+import type { Timer, Timers } from "./Timers.ts"
 import { decoded, describeUnfit, shortOfResources } from "./TypedMachine.ts"
 import { UnfitReport } from "./UnfitReport.ts"
 
@@ -120,6 +121,8 @@ interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "i
   readonly checkDepth: OutputCheck | undefined
   readonly usesTime: boolean
   readonly timers: Timers<C>
+  /** Encodes an event again, so that equal events have equal bytes. */
+  readonly sortedEvent: (bytes: Uint8Array) => Uint8Array
 }
 
 export class CommandRunner<S, C, R> {
@@ -199,9 +202,32 @@ export class CommandRunner<S, C, R> {
     return command
   }
 
-  /** Runs one command. `bytes` is the command of the entry `at`, or of a timer that it fires. */
-  #execute(bytes: Uint8Array, at: Committed, failures: Array<Failure>): Uint8Array {
-    const { apply, checkDepth, codecs, history, keyedTags, lenient, timers, trust, usesTime } = this.#parts
+  /** Keeps a command's timers and events, and returns the events. If it throws, it keeps none. */
+  #keepOutputs(next: Applied<S, C, R>, at: Committed, fired: Timer | undefined): Run["events"] {
+    const { history, keyedTags, sortedEvent, timers, usesTime } = this.#parts
+    const { hasEventPositions, hasTimerEventIds, hasTimersAndEvents } = this.rules
+    const events = next.events === undefined || !hasTimersAndEvents ? undefined : history.encode(next.events)
+    const timerIds = fired !== undefined && hasTimerEventIds && events?.length
+      ? TimerEventIds.idsOf(fired, events.map(sortedEvent))
+      : undefined
+    if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
+    if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
+    if (next.timers !== undefined && usesTime) {
+      // Keep this the last step that can throw. `timers.change` makes all of its changes or none,
+      // so a failed command leaves nothing behind.
+      timers.change(next.timers, hasTimerEventIds ? TimerEventIds.originOf(at, fired) : undefined)
+      if (keyedTags?.size) {
+        for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)
+      }
+    }
+    if (events !== undefined) history.add(events, hasEventPositions ? at.term : 0, timerIds)
+    return events
+  }
+
+  /** Runs the command of the entry `at`, or that of a timer which the entry has `fired`. */
+  #execute(at: Committed, failures: Array<Failure>, fired?: Timer): Uint8Array {
+    const { apply, checkDepth, codecs, keyedTags, lenient, timers, trust, usesTime } = this.#parts
+    const bytes = (fired ?? at).command
     const { index, term } = at
     const checked = decoded(codecs.command, bytes, at)
     const command = checked ?? this.#trusted(bytes, at)
@@ -226,18 +252,7 @@ export class CommandRunner<S, C, R> {
       unencoded = next.result
       const reply = Reply.of(lenient.result, next.result)
       unencoded = undefined
-      const events = next.events === undefined || !this.rules.hasTimersAndEvents
-        ? undefined
-        : history.encode(next.events)
-      if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
-      if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
-      // Keep this the last step that can throw. `timers.change` makes all of its changes or none,
-      // so a failed command leaves nothing behind.
-      if (next.timers !== undefined && usesTime) timers.change(next.timers)
-      if (next.timers !== undefined && usesTime && keyedTags?.size) {
-        for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)
-      }
-      if (events !== undefined) history.add(events, this.rules.hasEventPositions ? term : 0)
+      const events = this.#keepOutputs(next, at, fired)
       this.state = next.state
       this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
@@ -261,8 +276,8 @@ export class CommandRunner<S, C, R> {
 
   #applyTime(timeMs: number, committed: Committed, failures: Array<Failure>): Uint8Array {
     let reply = done
-    for (const command of this.#parts.timers.advance(timeMs)) {
-      const result = this.#execute(command, committed, failures)
+    for (const timer of this.#parts.timers.advance(timeMs)) {
+      const result = this.#execute(committed, failures, timer)
       // If a timer's command fails, make that failure the reply to the time entry. The node must
       // see it, so that it takes a snapshot, and never replays the command with a later program in
       // which it might succeed (`FailedCommands.ts`).
@@ -280,7 +295,7 @@ export class CommandRunner<S, C, R> {
     const { command } = committed
     const { consumers, keys, version } = this.#parts
     const { hasConsumers, hasKeyRecords, hasKeys, hasTimersAndEvents } = this.rules
-    const execute = (): Uint8Array => this.#execute(command, committed, failures)
+    const execute = (): Uint8Array => this.#execute(committed, failures)
     if (KeyEntries.isKeyed(command)) return hasKeys ? keys.answer(command, version, execute) : Reply.unreadable
     const timeMs = hasTimersAndEvents ? TimeEntries.decode(command) : undefined
     if (timeMs !== undefined) return this.#applyTime(timeMs, committed, failures)
@@ -300,7 +315,7 @@ export class CommandRunner<S, C, R> {
   #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
     const { command, index } = committed
     if (this.rules.hasTimersAndEvents) this.#parts.history.advance(index)
-    return command[0] === 0 ? this.#applyMarked(committed, failures) : this.#execute(command, committed, failures)
+    return command[0] === 0 ? this.#applyMarked(committed, failures) : this.#execute(committed, failures)
   }
 
   /** Logs `text` with the next batch of commands, unless it has been logged before. */

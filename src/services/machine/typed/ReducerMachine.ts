@@ -9,7 +9,7 @@ import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import { outputCheckOf } from "../encoding/DeepValues.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
-import { ordered, sorted } from "../encoding/StateEncoding.ts"
+import { ordered, sorted, unordered } from "../encoding/StateEncoding.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
@@ -109,6 +109,20 @@ const sortedTimers = <C>(
   if (!hasOptionalParts(schema) && !UnstableKeys.areIn(schema)) return timers
   const { encode } = makeContent(schema)
   return { name: timers.name, capture: () => timers.capture((command) => encode(command, sorted)) }
+}
+
+/**
+ * Returns a function that encodes an event again, so that equal events have equal bytes on all
+ * servers. The ids of timers' events cover these bytes, so they must never change.
+ */
+const eventSorter = (
+  { event: schema, state }: Definition["schemas"],
+  { event: codec }: Lenient
+): (bytes: Uint8Array) => Uint8Array => {
+  if (schema === undefined || codec === undefined) return (bytes) => bytes
+  if (isJsonText(state)) return (bytes) => unorderedJson(codec.decode(bytes))
+  let content: StateContent<unknown> | undefined
+  return (bytes) => (content ??= makeContent(schema)).encode(codec.decode(bytes), unordered)
 }
 
 /**
@@ -213,7 +227,8 @@ export const make = (definition: Definition, shared: Shared): Version => {
     events: [schemas.event, lenient.event],
     timers: [usesTime ? schemas.command : undefined, lenient.timer]
   })
-  const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth }
+  const sortedEvent = eventSorter(schemas, lenient)
+  const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth, sortedEvent }
   const held = new CommandRunner({ ...reducer, ...shared, ...parts })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {

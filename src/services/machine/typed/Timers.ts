@@ -17,8 +17,21 @@ import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
  * A stored timer. Don't give `atMs` a check such as `Int`: Effect's parser would then copy every
  * stored timer.
  */
-const Timer = Schema.Struct({ name: Schema.String, atMs: Schema.Number, command: Schema.Uint8Array })
+const Timer = Schema.Struct({
+  name: Schema.String,
+  atMs: Schema.Number,
+  command: Schema.Uint8Array,
+  /**
+   * Names the command or the firing that has first set the timer (`TimerEventIds.ts`). Timers from
+   * below the feature level for that have none.
+   */
+  origin: Schema.optionalKey(Schema.String)
+})
 export type Timer = typeof Timer.Type
+
+/** Copies a timer with another command. Its schema refuses an `origin` that is `undefined`. */
+export const withCommand = ({ atMs, name, origin }: Timer, command: Uint8Array): Timer =>
+  origin === undefined ? { name, atMs, command } : { name, atMs, command, origin }
 
 interface Waiting extends Timer {
   /** Numbers the timers as they are set. Timers with the same time fire in this order. */
@@ -41,7 +54,7 @@ function* encoded(head: typeof Head.Type, timers: Iterable<Timer>): Generator<Ui
 }
 
 function* recoded(timers: ReadonlyArray<Timer>, recode: (command: Uint8Array) => Uint8Array): Generator<Timer> {
-  for (const { atMs, command, name } of timers) yield { name, atMs, command: recode(command) }
+  for (const timer of timers) yield withCommand(timer, recode(timer.command))
 }
 
 type Changes<C> = NonNullable<Applied<unknown, C, unknown>["timers"]>
@@ -113,25 +126,33 @@ export class Timers<C> implements Part {
     this.#bytes -= sizeOf(timer)
   }
 
-  #add({ atMs, command, name }: Timer): void {
-    const timer: Waiting = { name, atMs, command, serial: this.#serial++, place: this.#heap.size }
+  #add({ atMs, command, name, origin }: Timer): void {
+    const serial = this.#serial++
+    const place = this.#heap.size
+    const timer: Waiting = origin === undefined
+      ? { name, atMs, command, serial, place }
+      : { name, atMs, command, origin, serial, place }
     this.#byName.set(name, timer)
     this.#heap.settle(timer)
     this.#bytes += sizeOf(timer)
   }
 
-  #checked(name: string, given: NonNullable<TimerChanges<C>[string]>): Timer {
+  #checked(name: string, given: NonNullable<TimerChanges<C>[string]>, origin: string | undefined): Timer {
     const refused = (problem: string): Error => new Error(`the timer ${JSON.stringify(name.slice(0, 100))} ${problem}`)
     if (!name.isWellFormed()) throw refused("has half of a surrogate pair in its name")
     if (!Number.isFinite(given.atMs)) throw refused("needs a finite number as atMs, such as timeMs + 1000")
     const command = this.#codec.encode(given.command)
     const problem = textProblem(given.command, command)
     if (problem !== undefined) throw refused(`has an invalid command: ${problem}`)
-    return { name, atMs: Math.max(this.#earliestMs, Math.ceil(given.atMs)), command }
+    const atMs = Math.max(this.#earliestMs, Math.ceil(given.atMs))
+    return origin === undefined ? { name, atMs, command } : { name, atMs, command, origin }
   }
 
-  /** Makes all changes, or throws and makes none. */
-  change(changes: Changes<C>): void {
+  /**
+   * Makes all changes, or throws and makes none. New timers get `origin`. A waiting timer that is
+   * set again keeps its own, because a restore may lose the command that has set it again.
+   */
+  change(changes: Changes<C>, origin?: string): void {
     // No log entry has set the machine's time yet, so this command was written before the program
     // had `usesTime`. Ignore its timers, because servers that started from a later snapshot don't
     // have them either.
@@ -141,7 +162,7 @@ export class Timers<C> implements Part {
     for (const [name, timer] of entriesOf(changes)) {
       const old = this.#byName.get(name)
       if (old !== undefined) removed.push(old)
-      if (timer) added.push(this.#checked(name, timer))
+      if (timer) added.push(this.#checked(name, timer, old?.origin ?? origin))
     }
     const growthBytes = bytesOf(added) - bytesOf(removed)
     if (
@@ -155,17 +176,17 @@ export class Timers<C> implements Part {
   }
 
   /**
-   * Advances the time, and yields the commands of the timers that are due. It removes them one by
+   * Advances the time, and yields the timers that are due. It removes them one by
    * one, because each command may cancel the next timer.
    */
-  *advance(timeMs: number): Generator<Uint8Array> {
+  *advance(timeMs: number): Generator<Timer> {
     this.timeMs = Math.max(this.timeMs ?? 0, timeMs)
     this.#earliestMs = this.timeMs + 1
     for (let fired = 0; fired < firedTimersMax; fired++) {
       const timer = this.#heap.first
       if (timer === undefined || timer.atMs > this.timeMs) break
       this.#delete(timer.name)
-      yield timer.command
+      yield timer
     }
     this.#earliestMs = 0
   }
@@ -208,7 +229,7 @@ export class Timers<C> implements Part {
     const { decode } = codec(Schema.Array(Timer))
     const rewrite = rewriter(head.command, this.#layout, this.#codec, "the command of a timer")
     for (const piece of pieces) {
-      for (const timer of decode(piece)) this.#add({ ...timer, command: rewrite(timer.command) })
+      for (const timer of decode(piece)) this.#add(withCommand(timer, rewrite(timer.command)))
       yield
     }
   }

@@ -108,6 +108,8 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
   hasCommands: () => running.hasCommands,
+  declared: () => running.declared,
+  onDeclared: (layout) => void (running.declared = layout),
   consumerDrops: () => running.consumers.drops,
   trialBytes: running.trialBytes,
   tryNext: tryNextOf(running),

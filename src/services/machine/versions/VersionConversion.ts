@@ -14,7 +14,7 @@ import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { commandConverter } from "../typed/Contract.ts"
 import type { Definition } from "../typed/Definition.ts"
-import { bytesOf, type Timer } from "../typed/Timers.ts"
+import { bytesOf, type Timer, withCommand } from "../typed/Timers.ts"
 
 /** Turns an exception in `work` into a failure whose message begins with `what`. */
 const explained = <A>(what: string, work: Effect.Effect<A>): Effect.Effect<A, string> =>
@@ -87,9 +87,10 @@ function* convertingTimers(previous: Definition, next: Definition, old: Readonly
   const convert = commandConverter(previous, next)
   const pace = new SlicedWork.Pace()
   const all: Array<Timer> = []
-  for (const { atMs, command, name } of old) {
+  for (const timer of old) {
+    const { command, name } = timer
     try {
-      all.push({ name, atMs, command: convert(command) })
+      all.push(withCommand(timer, convert(command)))
     } catch (cause) {
       throw new Error(`${JSON.stringify(name.slice(0, 100))}: ${Reply.describe(cause)}`, { cause })
     }

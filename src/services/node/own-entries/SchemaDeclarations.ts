@@ -107,8 +107,8 @@ export class SchemaDeclarations implements Source {
     const [hosted] = this.#typed
     if (hosted === undefined || hosted.declarations.areOpenings) return false
     const { latest } = state.configuration
-    // A new member begins with a snapshot, which has no layout for a machine that runs alone. So
-    // when the members change while their schemas differ, declare the layout again.
+    // A new member begins with a snapshot, and takes no layout from it if the machine runs alone.
+    // So when the members change while their schemas differ, declare the layout again.
     if (latest !== this.#configuration && this.#configuration !== undefined) {
       this.#lookAtMembers(state)
       this.#mustRepeat = this.#agreementOf(state, hosted, this.#knownOf(state, hosted))?.isComplete === false

@@ -54,15 +54,17 @@ export interface State {
 const progressMs = 10_000
 
 /**
- * Wraps the machine in the same checks of commands as on a running node (`CommandGuard.ts`). The
- * schema with which commands were written is unknown until the replay reaches a log entry that
- * declares it.
+ * Wraps a restored machine in the same checks of commands as on a running node (`CommandGuard.ts`).
+ * If its snapshot lacks the schema with which commands were written, that is unknown until the
+ * replay reaches a log entry that declares it.
  */
 export const guarded = (machine: Machine, last: LogIndex): Machine => {
   const format = findFormat(machine)
   if (format === undefined) return machine.machines === undefined ? owning(machine) : machine
   const reader = new CommandGuard.Reader(format, machine)
-  const notes = { writers: [], isUnsure: false, assumedIndex: last }
+  const form = machine.nodeHooks?.versions?.declared()
+  const writers = form === undefined ? [] : [{ from: 0, form, isAlone: true, version: reader.running }]
+  const notes = { writers, isUnsure: false, assumedIndex: last }
   return new CommandGuard.CommandGuard({ machine, format, reader, notes, stored: undefined, save: undefined }).machine
 }
 

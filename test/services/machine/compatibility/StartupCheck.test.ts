@@ -62,6 +62,16 @@ const unaware = (machine: Layer.Layer<StateMachine.StateMachine>) =>
     )
   ).pipe(Layer.provide(machine))
 
+/** The same machine on a server of an earlier version, whose first leader declared no schema. */
+const undeclared = (machine: Layer.Layer<StateMachine.StateMachine>) =>
+  Layer.effect(
+    StateMachine.StateMachine,
+    Effect.map(StateMachine.StateMachine, (service) => {
+      Object.assign(service.nodeHooks?.versions ?? {}, { declared: () => service.format?.command })
+      return service
+    })
+  ).pipe(Layer.provide(machine))
+
 /** New schemas that can't read the commands of the first one, and the reason in the error. */
 const incompatible: ReadonlyArray<readonly [string, Schema.Codec<Sent, unknown>, RegExp]> = [
   ["a new required field", Schema.Struct({ add: Schema.Int, by: Schema.String }), /command\.by is new and required/],
@@ -145,7 +155,7 @@ describe("a server whose program has a new command schema", () => {
 
   it.effect("checks data of an earlier version, which has no schema notes", () =>
     Effect.gen(function*() {
-      const { cluster, counter: total, restart } = yield* clusterOf(1, 0, unaware(first.layer))
+      const { cluster, counter: total, restart } = yield* clusterOf(1, 0, undeclared(first.layer))
       yield* whileTimePasses(total.propose({ add: 42 }))
       const [, command] = incompatible[0] ?? []
       assert.isDefined(command)

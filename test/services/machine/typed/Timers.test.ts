@@ -100,7 +100,7 @@ it.effect("commands and subscriptions fail until the last server has the level",
 const timersOf = <C>(schema: Schema.Codec<C, unknown>) => {
   const codec = StateMachine.codec(schema)
   const timers = new Timers(codec, layoutOf(schema))
-  const fire = (timeMs: number) => Array.from(timers.advance(timeMs), (bytes) => codec.decode(bytes))
+  const fire = (timeMs: number) => Array.from(timers.advance(timeMs), ({ command }) => codec.decode(command))
   fire(0)
   return { timers, fire }
 }
