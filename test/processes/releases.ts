@@ -48,7 +48,7 @@ const withOwnMachines: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c380
 
 export const withoutAdditions: Release = releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835")
 
-export const latest: Release = releaseAt("0.6.0", 8, "ec6a407c82d8b9403f83c5f63f76f84f7b0da0d1")
+export const latest: Release = releaseAt("0.7.0", 9, "814f848cecf71c30fb91c5f25e1de847781c745d")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
@@ -60,6 +60,7 @@ export const releases: ReadonlyArray<Release> = [
   withOwnMachines,
   releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402"),
   withoutAdditions,
+  releaseAt("0.6.0", 8, "ec6a407c82d8b9403f83c5f63f76f84f7b0da0d1"),
   latest
 ]
 
