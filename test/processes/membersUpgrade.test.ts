@@ -95,8 +95,6 @@ const operate = ({ directoryOf, kill, numbers, start, urlOf, urls }: Servers) =>
     yield* kill(n)
     rmSync(directoryOf(n), { recursive: true })
     yield* command("member", "remove", `n${n}`)
-    // A server of 0.6.0 refuses the new disk if it gets the removal and the addition together.
-    yield* agree
     assert.isAbove(yield* add(n, held), commitIndex, "the first snapshot must have the removal")
   })
   const lead = (n: number) =>

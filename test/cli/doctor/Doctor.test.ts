@@ -12,7 +12,7 @@ const server = (id: string, fields: Partial<ServerStatus> = {}): ServerStatus =>
 })
 
 /** Returns the rows of these checks. The first server is the leader. */
-const rows = (checks: ReadonlyArray<string>, statuses: ReadonlyArray<ServerStatus>, here = "0.7.0") =>
+const rows = (checks: ReadonlyArray<string>, statuses: ReadonlyArray<ServerStatus>, here = "0.8.0") =>
   Verdict.cluster(
     makeSurvey(statuses.map((status) => ({ _tag: "Up", url: status.id, status })), true),
     here,
@@ -71,13 +71,13 @@ describe("titan doctor", () => {
     const mixed = [server("n1"), server("n2", { version: "0.1.0", electionTimeoutMsMax: 500 })]
     assert.deepInclude(row("versions", ...mixed), {
       verdict: "warn",
-      found: "the versions differ: 0.7.0 (n1), 0.1.0 (n2)"
+      found: "the versions differ: 0.8.0 (n1), 0.1.0 (n2)"
     })
     assert.deepInclude(row("timeouts", ...mixed), {
       verdict: "warn",
       found: "the election timeouts differ: 150-300 ms (n1), 150-500 ms (n2)"
     })
-    assert.deepStrictEqual(["0.7.0", "0.8.0"].map((here) => verdict(rows(["versions"], [server("n1")], here)[0])), [
+    assert.deepStrictEqual(["0.8.0", "0.9.0"].map((here) => verdict(rows(["versions"], [server("n1")], here)[0])), [
       "ok",
       "warn"
     ])

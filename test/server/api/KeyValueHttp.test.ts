@@ -339,7 +339,7 @@ describe("the server itself", () => {
         disk: "ok",
         sending: [],
         receiving: null,
-        version: "0.7.0",
+        version: "0.8.0",
         notReady: null,
         leaderlessMs: null,
         peers: [{ id: "n2", problem: "Silent", reason: "no answer", contactAgeMs: 1500, roundTripMs: null }],
