@@ -370,7 +370,8 @@ export const combine = (
     subscribe: (request, context) => {
       const machine = machineFor(request)
       if (machine === undefined) return refuse(noMachine(parts, request))
-      return machine.subscribe?.(requestIn(request), { ...context, query: machine.query })
+      const timelineStart = (): number => store.timelines?.beganAt?.(context.clusterId) ?? 0
+      return machine.subscribe?.(requestIn(request), { ...context, query: machine.query, timelineStart })
         ?? refuse("this state machine has no subscriptions")
     },
     whileLeading: (leader) =>

@@ -58,8 +58,8 @@ export interface WatchOptions {
   /** The first revision to deliver. Default: the first one after the watch has started. */
   readonly from?: number | undefined
   /**
-   * Starts after the change with this `position`. Unlike `from`, it detects that the cluster was
-   * restored since.
+   * Starts after the change with this `position`. The watch fails with `Compacted` if the cluster
+   * was restored since. With `from`, it does so only if the restore has lost that revision.
    */
   readonly after?: string | undefined
   /** Watches at the leader if possible, which learns of changes some milliseconds earlier. */

@@ -201,6 +201,15 @@ export class ChangeHistory {
     }
   }
 
+  /**
+   * Records that the database has no revision between `before` and `next`, which a new cluster has
+   * skipped. It adds an empty chunk at each end of the gap, because a write that changes no rows
+   * has no chunk.
+   */
+  markGap(before: number, next: number): void {
+    for (const key of [keyOf(before), keyOf(next - 1)]) if (key > this.last) this.add(key, chunks.encode([]))
+  }
+
   /** Returns the blocks that have chunks after `key`. */
   blocksAfter(key: bigint): ReadonlyArray<Block> {
     const closed = this.#blocks.slice(this.#blocks.findLastIndex((block) => block.key <= key) + 1)

@@ -10,6 +10,7 @@ import { dirname } from "node:path"
 import { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import type { NodeAccess } from "../../../services/machine/interface/EarlyWork.ts"
+import type { SubscriptionContext } from "../../../services/machine/interface/Extensions.ts"
 import * as PromptQueries from "../../../services/machine/interface/PromptQueries.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
 import * as ByteSize from "../../../support/ByteSize.ts"
@@ -41,6 +42,7 @@ import * as LocalReads from "./reads/LocalReads.ts"
 import { type Parts as ReadParts, ReadTransactions } from "./reads/ReadTransactions.ts"
 import { SlowQueryTickets } from "./reads/SlowQueryTickets.ts"
 import { Replica } from "./Replica.ts"
+import type { Watch } from "./replica/Watches.ts"
 import * as RequestLimits from "./RequestLimits.ts"
 import { SizeLimit } from "./SizeLimit.ts"
 
@@ -144,8 +146,24 @@ const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
 
 type Subscribe = NonNullable<StateMachine["Service"]["subscribe"]>
 
+/**
+ * Serves a watch. If its position names no cluster, only the start of the timeline shows whether a
+ * restore has lost it. A restored server may have to wait for that entry.
+ */
+const watching = (
+  replica: Replica,
+  request: Watch,
+  { clusterId, timeline, timelineStart }: SubscriptionContext
+): Stream.Stream<Uint8Array, SubscriptionFailed> => {
+  const watch = Stream.suspend(() =>
+    replica.watches.watch(request, clusterId, () => replica.revision, timelineStart?.())
+  )
+  const begun = request.clusterId === undefined ? timeline?.(false) : undefined
+  return begun === undefined ? watch : Stream.concat(Stream.drain(begun), watch)
+}
+
 const subscribing =
-  (replica: Replica, writes: Writes, copies: Exports, options: Options): Subscribe => (bytes, { clusterId }) => {
+  (replica: Replica, writes: Writes, copies: Exports, options: Options): Subscribe => (bytes, context) => {
     const subscription = orUndefined(() => subscriptions.decode(bytes))
     if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
     if (subscription._tag === "Lock") return writes.followOwner(subscription.turn)
@@ -155,7 +173,7 @@ const subscribing =
         ? refuse(
           "this database records no changes, so it has no watches; set recordsChanges to true (--record-changes) on every server"
         )
-        : replica.watches.watch(subscription, clusterId, () => replica.revision)
+        : watching(replica, subscription, context)
     }))
   }
 

@@ -205,6 +205,13 @@ export interface SubscriptionContext {
    * message, so that the client learns that its subscription is open. Nodes always provide it.
    */
   readonly timeline?: (isNeeded: boolean) => Stream.Stream<Uint8Array>
+  /**
+   * Returns the index at which the cluster's timeline began, or 0 if it has not begun. Machines
+   * beside the store get it.
+   *
+   * @since 0.8.0
+   */
+  readonly timelineStart?: () => LogIndex
 }
 
 /**

@@ -12,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import { lostIndicesMax } from "../../../../domain/Numbering.ts"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import type { NodeAccess } from "../../../../services/machine/interface/EarlyWork.ts"
 import { SnapshotPostponed } from "../../../../services/machine/interface/SnapshotPostponed.ts"
@@ -310,7 +311,7 @@ export class PageReplica implements ReplicaKind {
 
   #take(step: Step): Uint8Array {
     const { at: { index, term }, command: { serial }, part: { end } } = step
-    const wasShared = this.ledger.isShared
+    const { isShared: wasShared, revision: before } = this.ledger
     const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
     // `isShared` turns true when an older database, whose log had SQL statements, has been
     // converted to pages. Take a snapshot then. Otherwise each start would replay the old
@@ -321,6 +322,7 @@ export class PageReplica implements ReplicaKind {
     if (end === undefined) return received
     if (this.ledger.versions.becomesDue()) this.#requestSnapshot(({ disk }) => disk?.sharesPages() === true)
     if (step.part.isPacked === true) this.#countUnpacked(changes)
+    if (index - before >= lostIndicesMax) this.history.markGap(before, index)
     const isUnrecorded = end.isUnrecorded === true && end.size !== undefined
     if (isUnrecorded || changes.some(({ length }) => length === 0)) this.history.clear(keyOf(index))
     else this.history.addAll(index, changes)

@@ -8,6 +8,7 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
+import { lostIndicesMax } from "../../../../domain/Numbering.ts"
 import { SubscriptionFailed } from "../../../../services/errors/RaftErrors.ts"
 import { phrases } from "../../../../services/errors/ReleasedTexts.ts"
 import { type Chunk, events, keyOf, reachedBy, type Section } from "../../model/Changes.ts"
@@ -65,7 +66,7 @@ class Page {
 /** Resumes a watch that was waiting for changes. It has missed nothing up to the chunk `key`. */
 type Wake = (key: bigint) => void
 
-type Watch = Extract<Subscription, { readonly _tag: "Watch" }>
+export type Watch = Extract<Subscription, { readonly _tag: "Watch" }>
 
 type Step = readonly [Uint8Array, bigint | null]
 
@@ -179,10 +180,34 @@ export class Watches {
     })
   }
 
-  /** Returns the messages of one watch. `revision` returns the file's revision. */
-  watch(request: Watch, clusterId: string, revision: () => number): Stream.Stream<Uint8Array, SubscriptionFailed> {
+  /**
+   * Returns true if a restore or a recovery has lost the revision `seen`. Both skip at least
+   * `lostIndicesMax` revisions, so a lost one lies in such a gap between two writes, or between the
+   * last write and the start of the timeline.
+   */
+  #isLost(seen: number, revision: number, timelineStart: number): boolean {
+    if (seen <= 0 || seen >= timelineStart) return false
+    const [next] = orUndefined(() => this.#source().chunksAfter(keyOf(seen), 1)[0]) ?? []
+    if (next === undefined) return seen > revision
+    const before = reachedBy(next.previous)
+    return seen > before && reachedBy(next.key) - before >= lostIndicesMax
+  }
+
+  /**
+   * Returns the messages of one watch. `revision` returns the file's revision. The cluster was
+   * created, restored or recovered at the revision `timelineStart`.
+   */
+  watch(
+    request: Watch,
+    clusterId: string,
+    revision: () => number,
+    timelineStart = 0
+  ): Stream.Stream<Uint8Array, SubscriptionFailed> {
     return Stream.unwrap(this.#present.whenOpen(Effect.sync(() => {
-      if ((request.clusterId ?? clusterId) !== clusterId) {
+      const isForeign = request.clusterId === undefined
+        ? this.#isLost(request.from - 1, revision(), timelineStart)
+        : request.clusterId !== clusterId
+      if (isForeign) {
         return Stream.succeed(events.encode({ _tag: "Compacted", revision: revision() }))
       }
       const generation = this.#generation
