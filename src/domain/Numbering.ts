@@ -25,7 +25,7 @@ import type { LogIndex, Term } from "./Entry.ts"
  * leader must begin the log at the same index.
  */
 export interface Numbering {
-  /** A server with an empty log stands for election in this term, or a later one. */
+  /** The lowest term in which a sole voter, or a server with an empty log, stands for election. */
   readonly firstTerm: Term
   /**
    * Terms from this number on were taken from the clock. Lower terms belong to clusters that count

@@ -49,8 +49,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "identity",
     bug: "the first term of a new cluster is always 1 and does not depend on the clock",
     file: "src/domain/Election.ts",
-    find: "log.lastIndex === 0 ? numbering.firstTerm : 0",
-    replace: "log.lastIndex < 0 ? numbering.firstTerm : 0",
+    find: "state.log.lastIndex === 0 || isSoleVoter(state)",
+    replace: "state.log.lastIndex < 0",
     caughtBy: "tests",
     tests: ["test/layers/storage/backups/LostQuorumClients.test.ts"],
     property: /can write to a new cluster at the same address/

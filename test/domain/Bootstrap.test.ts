@@ -33,6 +33,19 @@ describe("a new cluster whose numbers come from the clock", () => {
     }
   })
 
+  it("takes the clock's term again at each start of a sole voter, which may run on an old copy", () => {
+    for (const [ids, term] of [[["n1"], 500], [voters, 21]] as const) {
+      let numbering = counted
+      const cluster = new PureCluster({ voters: ids, numberingOf: () => numbering })
+      cluster.elect("n1")
+      cluster.run(1000)
+      numbering = { ...counted, firstTerm: 500 }
+      cluster.crash("n1")
+      cluster.restart("n1")
+      assert.strictEqual(cluster.elect("n1").term, term)
+    }
+  })
+
   it("takes no command before its log has moved", () => {
     const cluster = newCluster()
     cluster.holdDisk("n1")
