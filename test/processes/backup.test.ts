@@ -75,9 +75,10 @@ describe("a cluster of three that loses all disks after a snapshot", () => {
         for (const node of cluster.nodes) rmSync(node.dataDir, { recursive: true })
 
         const peers = cluster.nodes.flatMap(({ id, url }) => ["--peer", `${id}=${url}`])
+        const restore = ["snapshot", "restore", file, "--restored-at", new Date().toISOString(), ...peers]
         const restored = yield* Effect.forEach(
           cluster.nodes,
-          ({ dataDir, id }) => titan("snapshot", "restore", file, "--id", id, "--data-dir", dataDir, ...peers),
+          ({ dataDir, id }) => titan(...restore, "--id", id, "--data-dir", dataDir),
           { concurrency: 2 }
         )
         const [clusterId, ...others] = restored.map((one) => one["clusterId"])

@@ -119,10 +119,11 @@ describe("real servers", () => {
           const file = `${dataDir}.backup`
           yield* titan("snapshot", "save", file, "--endpoint", url)
           const peers = nodes.flatMap((node) => ["--peer", `${node.id}=${node.url}`])
+          const restore = ["snapshot", "restore", file, "--restored-at", new Date().toISOString(), ...peers]
           for (const node of nodes) {
             yield* node.stop("SIGKILL")
             rmSync(node.dataDir, { recursive: true })
-            yield* titan("snapshot", "restore", file, "--id", node.id, "--data-dir", node.dataDir, ...peers)
+            yield* titan(...restore, "--id", node.id, "--data-dir", node.dataDir)
           }
           for (const node of nodes) yield* node.start
           yield* assertAgreed(urls)

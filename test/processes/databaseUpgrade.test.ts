@@ -146,11 +146,12 @@ describeWith(["the git history", "Node 24"], "a database of the release of level
         const saved = yield* Titan.run(["snapshot", "save", backup, ...endpoints], { program: programOf(version) })
         assert.strictEqual(saved.code, 0, saved.stderr)
         yield* Effect.forEach(all, (i) => cluster.stop(i, "SIGKILL"))
+        const time = ["--restored-at", new Date().toISOString()]
         for (const i of all) {
           const directory = cluster.directoryOf(i)
           renameSync(directory, `${backup}-${i}`)
           const own = ["--id", `n${i + 1}`, "--data-dir", directory, ...cluster.peers]
-          yield* VersionedCluster.titan("snapshot", "restore", backup, ...own)
+          yield* VersionedCluster.titan("snapshot", "restore", backup, ...time, ...own)
         }
         yield* Effect.forEach(all, (i) => cluster.start(i, current), { concurrency: 3 })
         yield* Effect.all([reachPages, shop.order(shop.old), shop.order(shop.current), check])

@@ -28,7 +28,7 @@ export const warn = Effect.fnUntraced(function*(index: LogIndex, timeMs: number)
   if (untilMs === undefined) return
   yield* StandardError.warn(
     `the revisions of the new cluster are ahead of the clock until ${timeText(untilMs)}. If you replace it before ` +
-      "then with the data of an earlier cluster, check that the command prints a revision above this cluster's " +
-      "latest. Otherwise raise --skip-revisions, so that fencing tokens keep rising"
+      "then with the data of an earlier cluster, pass this cluster's latest revision as --above-revision, so that " +
+      "fencing tokens keep rising"
   )
 })

@@ -1,6 +1,7 @@
 /**
- * `titan recover`: restores service after the permanent loss of a quorum. Works on the data
- * directory of a stopped server; `backups/LostQuorum.ts` does the work.
+ * `titan recover`: restores service after the permanent loss of a quorum, or from a copy of a
+ * single server's directory. Works on the data directory of a stopped server;
+ * `backups/LostQuorum.ts` does the work.
  */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -18,15 +19,16 @@ import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
-import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as AheadOfClock from "./AheadOfClock.ts"
+import * as NewNumbers from "./NewNumbers.ts"
 
 interface Flags {
   readonly directory: string
   readonly asSingleNode: boolean
   readonly yes: boolean
   readonly skipRevisions: Option.Option<number>
+  readonly aboveRevision: Option.Option<number>
   readonly json: boolean
 }
 
@@ -91,6 +93,12 @@ const neverBoth = (held: LostQuorum.Held): string =>
   `NEVER recover another server of cluster ${held.identity.clusterId} as well: two clusters would then change the same data in different ways, and ` +
   "clients could not tell which is right. The new cluster has a new id, so it and the old servers refuse each other. Leave the old servers stopped."
 
+/** Returns the lines about the losses and dangers of a recovery, each followed by an empty one. */
+const risksOf = (held: LostQuorum.Held): ReadonlyArray<string> =>
+  LostQuorum.isAlone(held)
+    ? ["If this directory is a copy, the writes after the copy are lost. Leave the original stopped.", ""]
+    : [mayBeLost, "", neverBoth(held), ""]
+
 const describePlan = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone" }>): string => {
   const { backup, directory, held } = found
   const { clusterId, nodeId } = held.identity
@@ -108,10 +116,7 @@ const describePlan = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone" 
     }), in ${directory}, would become the only server of a new cluster. Its current cluster is ${clusterId}, with the voters ${voters}.`,
     known(held),
     "",
-    mayBeLost,
-    "",
-    neverBoth(held),
-    "",
+    ...risksOf(held),
     `The current directory would be kept as ${backup}.`
   ].join("\n")
 }
@@ -124,11 +129,10 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
     `${nodeId} is the only server of the new cluster ${clusterId}, with its whole log up to ${
       name(LostQuorum.lastHeld(now))
     }. New writes get revisions above ${now.movesTo}. Keys that have changed since the last snapshot get new revisions, too.`,
+    NewNumbers.ofCounters,
     `The old content of ${directory} is in ${backup}: keep it until you have checked the new cluster.`,
     "",
-    mayBeLost,
-    "",
-    ...(found._tag === "Member" ? [neverBoth(held), ""] : []),
+    ...(found._tag === "Member" ? risksOf(held) : [mayBeLost, ""]),
     "Next:",
     `  1. Start it: titan serve --id ${nodeId} --peer ${nodeId}=${url} --data-dir ${shellWord(directory)}`,
     `     If your own program runs the server, start that instead, with only ${nodeId} in its option peers.`,
@@ -166,11 +170,11 @@ const warningsOf = ({ identity: { nodeId } }: LostQuorum.Held, verdict: Verdict)
 const print = (flags: Flags, json: unknown, text: string) =>
   Console.log(flags.json ? JSON.stringify(json, null, 2) : text)
 
-const warnOfClock = Effect.fnUntraced(function*(held: LostQuorum.Held) {
+const checkClock = Effect.fnUntraced(function*(held: LostQuorum.Held) {
   const source = { clusterId: held.identity.clusterId, last: LostQuorum.lastHeld(held) }
   const nowMs = yield* Clock.currentTimeMillis
   if (Succession.indexAfter(source, nowMs) !== undefined) return
-  yield* StandardError.warn(Succession.describeWrongTime(source, nowMs))
+  return yield* usageError(Succession.describeWrongTime(source, nowMs))
 })
 
 const recover = Effect.fnUntraced(function*(flags: Flags) {
@@ -188,17 +192,18 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
   if (found._tag === "Alone") {
     const { clusterId, nodeId } = found.held.identity
     const text =
-      `${nodeId}, in ${found.directory}, is already the only server of its cluster ${clusterId}: there is nothing to do`
+      `${nodeId}, in ${found.directory}, is already recovered, as the only server of the new cluster ${clusterId}: start it`
     return yield* print(flags, toJson(found, verdict, true, clusterId), text)
   }
   if (!flags.json) yield* Effect.forEach(warningsOf(found.held, verdict), (warning) => Console.error(`${warning}\n`))
-  if (skippedIndices === undefined) yield* warnOfClock(found.held)
   if (!flags.yes) {
     yield* print(flags, toJson(found, verdict, false, undefined), describePlan(found))
     return yield* usageError("nothing was changed; to recover the server, add --yes")
   }
+  const aboveIndex = Option.getOrUndefined(flags.aboveRevision)
+  if (found._tag === "Member" && (skippedIndices ?? aboveIndex) === undefined) yield* checkClock(found.held)
   if (!flags.json) yield* Console.error(`${describePlan(found)}\n`)
-  const now = yield* LostQuorum.recover(found, { skippedIndices })
+  const now = yield* LostQuorum.recover(found, { aboveIndex, skippedIndices })
   yield* print(flags, toJson(found, verdict, true, now.identity.clusterId), describeResult(found, now))
   yield* AheadOfClock.warn(now.movesTo, yield* Clock.currentTimeMillis)
 }, Effect.scoped)
@@ -220,10 +225,10 @@ export const command = Command.make(
     skipRevisions: WholeNumber.flag("skip-revisions").pipe(
       Flag.optional,
       Flag.withDescription(
-        "Least number of revisions to skip before the next write, so that fencing tokens pass those of a cluster that was restored or recovered in the last hours; " +
-          "default: chosen by the clock"
+        "Least number of revisions to skip before the next write; default: chosen by the clock"
       )
     ),
+    aboveRevision: NewNumbers.aboveRevision,
     json: PlainFlag.json
   },
   (flags) =>
@@ -243,7 +248,7 @@ export const command = Command.make(
     )
 ).pipe(
   Command.withDescription(
-    "Recover from the permanent loss of a majority: make a remaining server the only one of a new cluster. Acknowledged writes may " +
+    "Recover from the permanent loss of a majority, or from a copy of a single server's directory: make the server the only one of a new cluster. Acknowledged writes may " +
       "be lost; without --yes the command explains what may be lost and changes nothing"
   ),
   Command.withExamples([{

@@ -8,6 +8,7 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Struct from "effect/Struct"
 import { resolve } from "node:path"
 import { termAt } from "../../domain/Numbering.ts"
 import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
@@ -32,7 +33,9 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as AheadOfClock from "./AheadOfClock.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
+import * as LaterBackups from "./LaterBackups.ts"
 import * as Moment from "./Moment.ts"
+import * as NewNumbers from "./NewNumbers.ts"
 import { advisedArchive, archiveOf, warnOfForks, withAllHistories } from "./OtherHistories.ts"
 import { toFailed } from "./SnapshotSave.ts"
 
@@ -42,6 +45,7 @@ interface Flags extends Moment.Flags {
   readonly peers: ReadonlyArray<string>
   readonly directory: string
   readonly skipRevisions: Option.Option<number>
+  readonly aboveRevision: Option.Option<number>
   readonly restoredAt: Option.Option<Date>
   readonly json: boolean
 }
@@ -53,13 +57,17 @@ const dayMs = 86_400_000
  * first revision is derived from it.
  *
  * Without `--restored-at`, this machine's clock is used for a single server, and for a restore from
- * an archive, which prints that time in the commands for the other servers. If several servers are
- * restored from a file, the result is `undefined` instead. Existing scripts restore each server
- * separately, so each server would get a different time.
+ * an archive, which prints that time in the commands for the other servers. Several servers that
+ * are restored from a file need the flag, because each would get a different time.
  */
 const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseClock: boolean) {
   const nowMs = yield* Clock.currentTimeMillis
-  if (Option.isNone(restoredAt)) return mayUseClock ? nowMs : undefined
+  if (Option.isNone(restoredAt)) {
+    return mayUseClock ? nowMs : yield* usageError(
+      "--restored-at is missing; without it, fencing tokens and revisions could repeat. Give every server the same " +
+        `present time, such as --restored-at ${timeText(nowMs - nowMs % 1000)}`
+    )
+  }
   const timeMs = restoredAt.value.getTime()
   // The first revision follows from this time. A time far in the future would waste revisions, and
   // the time of an earlier restore would repeat that cluster's revisions.
@@ -81,19 +89,6 @@ const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluste
   return "problem" in parsed ? Effect.fail(usageError(parsed.problem)) : Effect.succeed(parsed.value)
 }
 
-/**
- * The warning for several servers that are restored from a file without `--restored-at`. The new
- * cluster may then repeat the revisions of an earlier restore. Only the operator can prevent that,
- * by giving all servers the same time.
- */
-const repetition = Effect.map(
-  Clock.currentTimeMillis,
-  (nowMs) =>
-    `if this cluster has been restored or recovered before, fencing tokens, revisions and sessions can repeat. To avoid that, restore every server into an empty directory with the same time, such as --restored-at ${
-      timeText(1000 * Math.floor(nowMs / 1000))
-    }`
-)
-
 /** Returns the command line that restores the server `id` into the same new cluster. */
 const commandFor = (
   id: string,
@@ -103,7 +98,7 @@ const commandFor = (
 ): string =>
   [
     `titan snapshot restore ${source.arguments}`,
-    ...(restoredAtMs === undefined ? [] : [`--restored-at ${timeText(restoredAtMs)}`]),
+    `--restored-at ${timeText(restoredAtMs)}`,
     `--id ${id} --data-dir DIR ${peers}`,
     // All servers must skip the same number of revisions, so print `--skip-revisions` unless the
     // number is the fixed default. If each server computed the number itself, another version of
@@ -114,7 +109,9 @@ const commandFor = (
   ].join(" ")
 
 interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices"> {
+  readonly restoredAtMs: number
   readonly skipRevisions: Option.Option<number>
+  readonly aboveRevision: Option.Option<number>
 }
 
 /**
@@ -123,26 +120,44 @@ interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices
  */
 const chooseSkip = (
   { head, log, snapshot }: RestoreFiles.Source,
-  { restoredAtMs, skipRevisions }: Target,
+  { aboveRevision, restoredAtMs, skipRevisions }: Target,
   used: ReadonlyArray<UsedRevisions.Used>
-): Effect.Effect<number> => {
-  if (Option.isSome(skipRevisions)) return Effect.succeed(skipRevisions.value)
-  if (restoredAtMs === undefined) return Effect.succeed(RestoreFiles.skippedIndicesDefault)
+): Effect.Effect<number, CommandFailed> => {
   const source = { clusterId: head.clusterId, last: (log ?? snapshot).last }
+  const toPass = Option.isSome(aboveRevision) ? Succession.above(aboveRevision.value) - source.last.index : 0
+  if (Option.isSome(skipRevisions)) return Effect.succeed(Math.max(skipRevisions.value, toPass))
   const forSource = RestoreFiles.toSkip(source, restoredAtMs)
-  const skipped = Math.max(forSource ?? 0, UsedRevisions.toSkip(used, source.last.index, restoredAtMs))
-  return forSource === undefined
-    ? Effect.as(StandardError.warn(Succession.describeWrongTime(source, restoredAtMs)), skipped)
-    : Effect.succeed(skipped)
+  return forSource === undefined && Option.isNone(aboveRevision)
+    ? Effect.fail(usageError(Succession.describeWrongTime(source, restoredAtMs)))
+    : Effect.succeed(Math.max(forSource ?? 0, toPass, UsedRevisions.toSkip(used, source.last.index, restoredAtMs)))
 }
+
+/**
+ * Returns the number of revisions to skip after a backup file, which also passes the later backups
+ * beside it. Several servers may see different folders, so their operator must give the number.
+ */
+const chooseSkipOfFile = Effect.fnUntraced(function*(
+  backup: RestoreFiles.Source,
+  file: string,
+  target: Target
+): Effect.fn.Return<number, CommandFailed> {
+  const skipped = yield* chooseSkip(backup, target, [])
+  const last = backup.snapshot.last.index
+  const later = yield* LaterBackups.findAhead(file, last, target.restoredAtMs)
+  if (later === undefined || last + skipped >= later.index) return skipped
+  if (target.urls.size === 1) return later.index - last
+  return yield* usageError(
+    `${later.path} is a backup of a cluster that was just restored or recovered, so fencing tokens could go back. ` +
+      `Restore every server with --restored-at ${timeText(target.restoredAtMs)} --skip-revisions ${later.index - last}`
+  )
+})
 
 const create = Effect.fnUntraced(function*(
   source: RestoreFiles.Source,
   target: Target,
   hasStore: boolean,
-  used: ReadonlyArray<UsedRevisions.Used> = []
+  skippedIndices: number
 ) {
-  const skippedIndices = yield* chooseSkip(source, target, used)
   const levelMin = hasStore ? firstLevel.timelines : 0
   const { directory, identity, snapshot } = yield* RestoreFiles.restore(source, { ...target, skippedIndices, levelMin })
   return { directory, clusterId: identity.clusterId, index: snapshot?.last.index ?? 0, skippedIndices }
@@ -179,7 +194,7 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
   const hasOwnMachines = summary.machines?.some((machine) => databaseOf(machine) === undefined) === true
   const what = hasStore && !hasOwnMachines ? `${summary.keys} keys` : "state"
   return {
-    ...yield* create(backup, target, hasStore),
+    ...yield* create(backup, target, hasStore, yield* chooseSkipOfFile(backup, file, target)),
     hasStore,
     machines: summary.machines ?? [],
     state: `${what} that cluster ${backup.head.clusterId} had at index ${backup.snapshot.last.index}`,
@@ -199,14 +214,14 @@ const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisi
     Effect.as(
       StandardError.warn(
         `could not list all histories of ${location}: ${message}. If a replaced cluster had higher revisions than ` +
-          "the new one, fencing tokens go back. Restore again with a higher --skip-revisions then"
+          "the new one, fencing tokens go back. Restore again with its latest revision as --above-revision then"
       ),
       []
     ))
 
 const describeRepeat = ({ history, last }: UsedRevisions.Used, location: string): string =>
-  `${locationOf(location, history)} has reached revision ${last}, so fencing tokens can go back or repeat. If the ` +
-  "new cluster replaces that one, restore all its servers again, the first without --restored-at and --skip-revisions"
+  `${locationOf(location, history)} has reached revision ${last}, so the new cluster will refuse to start with this ` +
+  "archive. If it replaces that one, restore all its servers again, the first without --restored-at and --skip-revisions"
 
 const fromArchive = ({ file }: Flags, moment: ArchiveReader.Moment, target: Target) =>
   withAllHistories(file, (archive) =>
@@ -218,7 +233,7 @@ const fromArchive = ({ file }: Flags, moment: ArchiveReader.Moment, target: Targ
         const revision = opened.log.last.index
         const whole = archiveOf(archive.location, opened) ?? archive.location
         const used = yield* usedRevisions(whole)
-        const created = yield* create(source, target, hasStore, used)
+        const created = yield* create(source, target, hasStore, yield* chooseSkip(source, target, used))
         const above = UsedRevisions.findAbove(used, created.clusterId, created.index)
         if (above !== undefined) yield* StandardError.warn(describeRepeat(above, whole))
         yield* warnOfForks(archive.location, moment, opened)
@@ -265,12 +280,13 @@ const describe = (restored: Restored, target: Target): string => {
     `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state}. ` +
     `Its first write gets a revision above ${index}.`,
     ...(history === undefined ? [] : [`The state comes from the history ${history}.`]),
+    ...(hasStore ? [NewNumbers.ofCounters] : []),
     "",
     "Next:",
     ...(others.length === 0 ? [] : [
-      `  Restore ${listed(others)} from the same ${source.kind}${
-        target.restoredAtMs === undefined ? "" : " and with the same --restored-at"
-      }, each into its own directory:`,
+      `  Restore ${
+        listed(others)
+      } from the same ${source.kind} and with the same --restored-at, each into its own directory:`,
       ...others.map((one) => `    ${commandFor(one, restored, target, peers)}`)
     ]),
     `  ${start}`,
@@ -291,26 +307,30 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
         "s3:// location that the servers have as --archive"
     )
   }
-  const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind === "archive")
+  const restoredAtMs = yield* chooseTime(flags, urls.size === 1 || kind !== "file")
   const problem = permissionProblem() ?? MistypedPaths.problemOf("--data-dir", flags.directory)
     ?? DisposableFolders.problem(flags.directory, "--data-dir")
   if (problem !== undefined) return yield* usageError(problem)
-  const target = { directory: flags.directory, nodeId: id, urls, skipRevisions: flags.skipRevisions, restoredAtMs }
+  const target = {
+    ...Struct.pick(flags, ["directory", "skipRevisions", "aboveRevision"]),
+    nodeId: id,
+    urls,
+    restoredAtMs
+  }
   const restored: Restored = kind === "archive" || momentFlag !== undefined
     ? yield* fromArchive(flags, moment, target)
     : yield* fromFile(flags, target)
   const { clusterId, directory, index, skippedIndices: skipRevisions } = restored
-  const time = restoredAtMs === undefined ? {} : { restoredAt: timeText(restoredAtMs) }
+  const restoredAt = timeText(restoredAtMs)
   const voters = [...urls.keys()].toSorted()
-  const json = { directory, id, clusterId, voters, index, ...time, skipRevisions, ...restored.json }
+  const json = { directory, id, clusterId, voters, index, restoredAt, skipRevisions, ...restored.json }
   yield* Console.log(flags.json ? JSON.stringify(json) : describe(restored, target))
   if (urls.size > 1 && Moment.isRelative(flags)) {
     yield* StandardError.warn(
       `this --at means another time on each run, so restore the other servers from ${restored.source.arguments}`
     )
   }
-  if (restoredAtMs === undefined) yield* StandardError.warn(yield* repetition)
-  else yield* AheadOfClock.warn(index, restoredAtMs)
+  yield* AheadOfClock.warn(index, restoredAtMs)
 })
 
 export const command = Command.make(
@@ -336,10 +356,11 @@ export const command = Command.make(
           "servers; default 1000000000, or as many as it takes to pass earlier restores of the same cluster, and all histories of the archive"
       )
     ),
+    aboveRevision: NewNumbers.aboveRevision,
     restoredAt: Flag.Date("restored-at").pipe(
       Flag.optional,
       Flag.withDescription(
-        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of earlier restores, even of the same backup; default for a single server, and for the first one from an archive: this machine's clock"
+        "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of earlier restores, even of the same backup. Required to restore several servers from a file; default for a single server, and for the first one from an archive: this machine's clock"
       )
     ),
     json: PlainFlag.json

@@ -8,6 +8,7 @@ import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import * as Txn from "../../layers/kv/client/Txn.ts"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import * as CounterBase from "./CounterBase.ts"
 import { countMax } from "./Limits.ts"
 import { nameProblem } from "./LockOptions.ts"
 import type { RequestError } from "./TransientFailures.ts"
@@ -36,7 +37,9 @@ const parseLast = (key: string, entry: { readonly value: Uint8Array; readonly ve
   const offset = Number(decoder.decode(entry?.value))
   return entry !== undefined && Number.isSafeInteger(offset)
     ? Effect.succeed({ offset, last: offset + entry.version })
-    : malformed(`${key} is not a counter, because another program has changed it: delete it to count from 1 again`)
+    : malformed(
+      `${key} is not a counter, because another program has changed it: delete it to count from the beginning again`
+    )
 }
 
 /**
@@ -45,8 +48,8 @@ const parseLast = (key: string, entry: { readonly value: Uint8Array; readonly ve
  * **Details**
  *
  * If a call fails with the outcome "unknown", its number may be used up, so there can be gaps.
- * After a restore from a backup, the counter repeats the numbers that it gave out since that
- * backup.
+ * After a restore or a recovery, all counters go on with numbers of 15 or 16 digits, so that they
+ * pass those that the lost cluster gave out. Store the numbers in 64 bits.
  *
  * **Example** (Numbering invoices)
  *
@@ -66,10 +69,11 @@ export const next = Effect.fnUntraced(function*(
   yield* refuseIf(nameProblem(name))
   const store = yield* KeyValueClient
   const key = prefixOf("counters", name)
-  const done = yield* store.txn(
+  const { base, result } = yield* CounterBase.write(
+    store,
     Txn.if(Txn.exists(key)).then(Txn.attach(key, undefined), Txn.get(key)).else(Txn.put(key, "0"), Txn.get(key))
   )
-  return (yield* parseLast(key, done.results[1])).last
+  return base + (yield* parseLast(key, result.results[1])).last
 })
 
 /**
@@ -97,18 +101,20 @@ export const take = Effect.fnUntraced(function*(
   const store = yield* KeyValueClient
   const key = prefixOf("counters", name)
   const blockOf = (last: number): Block => ({ first: last - count + 1, last })
-  const begun = yield* store.txn(
+  const begun = yield* CounterBase.write(
+    store,
     Txn.if(Txn.isMissing(key)).then(Txn.put(key, String(count - 1))).else(Txn.get(key))
   )
-  if (begun.succeeded) return blockOf(count)
-  for (let [found] = begun.results;;) {
+  if (begun.result.succeeded) return blockOf(begun.base + count)
+  for (let [found] = begun.result.results;;) {
     const { offset } = yield* parseLast(key, found)
-    const done = yield* store.txn(
+    const { base, result: done } = yield* CounterBase.write(
+      store,
       Txn.if(Txn.value(key).is(String(offset)))
         .then(Txn.put(key, String(offset + count - 1)), Txn.get(key))
         .else(Txn.get(key))
     )
-    if (done.succeeded) return blockOf((yield* parseLast(key, done.results[1])).last)
+    if (done.succeeded) return blockOf(base + (yield* parseLast(key, done.results[1])).last)
     found = done.results[0]
   }
 })

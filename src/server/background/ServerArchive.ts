@@ -6,14 +6,17 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
 import { Archive, type ArchiveError } from "../../features/archive/Archive.ts"
 import type { Origin } from "../../layers/storage/backups/Origin.ts"
+import * as RestoredId from "../../layers/wire/RestoredId.ts"
 import * as OwnLayers from "../../services/adapters/OwnLayers.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { BatchClock } from "../../services/node/own-entries/BatchTimes.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import type { Archiving } from "../../services/status/NodeStatus.ts"
+import { Storage } from "../../services/Storage.ts"
 import type { Upload } from "../api/routes/ArchiveUpload.ts"
 import { invalid } from "../ServerError.ts"
 import { type Complete, complete } from "../settings/ServerSettings.ts"
@@ -83,6 +86,16 @@ export const parse = Effect.fnUntraced(function*(
   return yield* invalid(`${name("archiveKeep")} ${archiveKeep}: expected a duration of at least 1h, such as 12h or 30d`)
 })
 
+/** Returns the storage. After a restore or a recovery, it compares revisions with `archive`. */
+const checkedAgainst = Effect.fnUntraced(function*(
+  archive: Archive["Service"]
+): Effect.fn.Return<Storage["Service"], never, Storage> {
+  const storage = yield* Storage
+  if (!RestoredId.hasPresentFormat(storage.identity.clusterId)) return storage
+  const FirstStart = yield* Effect.promise(() => import("../../features/archive/reading/FirstStart.ts"))
+  return FirstStart.checking(storage, archive)
+})
+
 /**
  * Returns `node` together with the uploads to the archive, which stop before the node closes. The
  * archive's code and Layer are loaded before the node starts. Otherwise the node could compact
@@ -91,8 +104,12 @@ export const parse = Effect.fnUntraced(function*(
 export const layer = <E, R>(
   options: Options | undefined,
   node: Layer.Layer<RaftNode, E, R>
-): Layer.Layer<ServerArchive | RaftNode, E | SettingsError, R> =>
-  Layer.unwrap(Effect.gen(function*() {
+): Layer.Layer<ServerArchive | RaftNode, E | SettingsError, R | Storage> =>
+  Layer.unwrap(Effect.gen(function*(): Effect.fn.Return<
+    Layer.Layer<ServerArchive | RaftNode, E, R | Storage>,
+    SettingsError,
+    Scope.Scope
+  > {
     if (options === undefined) {
       return Layer.provideMerge(Layer.succeed(ServerArchive, { status: () => undefined }), node)
     }
@@ -101,11 +118,10 @@ export const layer = <E, R>(
       Layer.build(options.layer),
       (error) => error._tag === "ArchiveError" ? invalid(`archive: ${error.message}`) : error
     )
-    const running = Effect.flatMap(
-      RaftNode,
-      (started) => Archiver.run(started, Context.get(context, Archive), options)
-    )
+    const archive = Context.get(context, Archive)
+    const running = Effect.flatMap(RaftNode, (started) => Archiver.run(started, archive, options))
     const clock = yield* Clock.Clock
-    const dated = Layer.provide(node, Layer.succeed(BatchClock, () => clock.currentTimeMillisUnsafe()))
-    return Layer.provideMerge(Layer.effect(ServerArchive, running), dated)
+    const dated = Layer.succeed(BatchClock, () => clock.currentTimeMillisUnsafe())
+    const storage = Layer.effect(Storage, checkedAgainst(archive))
+    return Layer.provideMerge(Layer.effect(ServerArchive, running), Layer.provide(node, [dated, storage]))
   }))

@@ -35,12 +35,13 @@ const restored = Effect.fnUntraced(function*(directory: string, restoredAtMs: nu
 }, Effect.scoped)
 
 describe("titan recover", () => {
-  it.live("warns of a clock that is behind the cluster, and still passes its revisions", () =>
+  it.live("refuses a clock that is behind the cluster, until the operator gives the latest revision", () =>
     Effect.scoped(Effect.gen(function*() {
       const directory = join(yield* Titan.directory, "n1")
       const restoredAtMs = Date.now() + 86_400_000
       yield* restored(directory, restoredAtMs)
       const refusals = [
+        { flags: [], code: 2, text: /is before the beginning of cluster .* pass --above-revision/ },
         { flags: ["--skip-revisions", "5"], code: 2, text: /expected a whole number from 3000000000/ },
         { flags: ["--skip-revisions", `${2 ** 47}`], code: 1, text: /the largest is 140737488355328/ }
       ]
@@ -49,9 +50,13 @@ describe("titan recover", () => {
         assert.strictEqual(refused.code, code)
         assert.match(refused.stderr, text)
       }
-      const { stderr, stdout } = yield* recover(directory, "--yes")
-      assert.match(stderr, /is before the beginning of cluster .* pass --skip-revisions/)
-      assert.include(stdout, `New writes get revisions above ${indexAt(restoredAtMs) + 3e9}.`)
+      const { stderr, stdout } = yield* recover(
+        directory,
+        "--yes",
+        "--above-revision",
+        `${indexAt(restoredAtMs) + 4e9}`
+      )
+      assert.include(stdout, `New writes get revisions above ${indexAt(restoredAtMs) + 5e9}.`)
       assert.include(stderr, "the revisions of the new cluster are ahead of the clock until")
     })))
 
@@ -80,10 +85,11 @@ describe("titan recover", () => {
       )
     })))
 
-  it.live("exits with 0 if the server is already alone; after an interrupted recovery the server does not start with an empty log", () =>
+  it.live("exits with 0 if the server is already recovered; after an interrupted recovery the server does not start with an empty log", () =>
     Effect.scoped(Effect.gen(function*() {
       const directory = join(yield* Titan.directory, "n1")
       const args = yield* ran(directory, ["n1"])
+      assert.strictEqual((yield* recover(directory, "--yes")).code, 0)
       const alone = yield* recover(directory, "--json")
       assert.deepStrictEqual([alone.code, alone.stderr], [0, ""])
       assert.deepInclude(JSON.parse(alone.stdout), { done: true, state: "Alone", id: "n1", backup: null })

@@ -1,7 +1,7 @@
 /** Tests `titan snapshot restore` for several servers, with real processes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { writeFileSync } from "node:fs"
+import { existsSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { termAt } from "../../../src/domain/Numbering.ts"
 import { indexAt } from "../../../src/layers/storage/backups/Succession.ts"
@@ -53,7 +53,6 @@ describe("a backup of a cluster that was just restored", () => {
       assert.include(second.stdout, `a revision above ${began + 3_000_065_536}.`)
       assert.include(second.stdout, " --skip-revisions 3000065529\n")
       assert.include(second.stderr, `ahead of the clock until ${RestoredId.timeText(beganMs + 22_889_000)}.`)
-      // With the number, 0.6.0 computes the same cluster.
       const pinned = yield* restore("c", 1000, "--json", "--skip-revisions", "3000032761")
       assert.deepInclude(JSON.parse(pinned.stdout), { clusterId: first.clusterId, index: first.index })
     })))
@@ -72,15 +71,37 @@ describe("a backup of a cluster that was just restored", () => {
       assert.strictEqual((yield* restore("b", 24 * hourMs + 30_000)).stderr, "")
     })))
 
-  it.live("warns of a time before that restore, until the operator follows the advice", () =>
+  it.live("is refused at a time before that restore, until the operator gives the latest revision", () =>
     Effect.scoped(Effect.gen(function*() {
-      const { began, restore } = yield* prepare(0)
-      const warned = yield* restore("a", -10 * hourMs, "--json")
-      assert.strictEqual(JSON.parse(warned.stdout).index, began + 1_000_000_007)
-      assert.match(warned.stderr, /is before the beginning of cluster restored-.* pass --skip-revisions/)
-      const { stderr, stdout } = yield* restore("b", -10 * hourMs, "--skip-revisions", "3000000000", "--json")
-      assert.notInclude(stderr, "is before the beginning")
-      assert.strictEqual(JSON.parse(stdout).index, began + 3_000_000_007)
+      const { began, directory, restore } = yield* prepare(0)
+      const refused = yield* restore("a", -10 * hourMs)
+      assert.match(refused.stderr, /is before the beginning of cluster restored-.* pass --above-revision/)
+      assert.deepStrictEqual([refused.code, existsSync(join(directory, "a"))], [2, false])
+      const { stdout } = yield* restore("a", -10 * hourMs, "--above-revision", `${began + 500}`, "--json")
+      assert.strictEqual(JSON.parse(stdout).index, began + 1_000_000_500)
+    })))
+
+  it.live("raises the restore of an older backup beside it above its own restore", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const { beganMs, directory, restore } = yield* prepare(hourMs)
+      const replaced: number = JSON.parse((yield* restore("a", 1000, "--json")).stdout).index
+      const older = join(directory, "night.backup")
+      writeFileSync(older, yield* Backups.bytesOf(Backups.some))
+      writeFileSync(join(directory, "damaged.snapshot"), "no backup")
+      const restoreOlder = (name: string, ...flags: ReadonlyArray<string>) => {
+        const place = ["--id", "n1", "--data-dir", join(directory, name), "--peer", "n1=http://127.0.0.1:7101"]
+        return Titan.runHere(["snapshot", "restore", older, ...place, "--json", ...flags])
+      }
+      const time = ["--restored-at", RestoredId.timeText(beganMs + 2000)]
+      const alone: number = JSON.parse((yield* restoreOlder("b", ...time)).stdout).index
+      assert.isAbove(alone, replaced)
+
+      // Other servers may see another folder, so all must get the number from the operator.
+      const second = ["--peer", "n2=http://127.0.0.1:7102"]
+      const { code, stderr } = yield* restoreOlder("c", ...time, ...second)
+      assert.strictEqual(code, 2)
+      const advice = /--restored-at \S+ --skip-revisions \d+/.exec(stderr)?.[0].split(" ") ?? []
+      assert.strictEqual(JSON.parse((yield* restoreOlder("c", ...advice, ...second)).stdout).index, alone)
     })))
 })
 

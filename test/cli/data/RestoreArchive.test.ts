@@ -52,7 +52,6 @@ describe("an archive", () => {
       assert.include(first.stdout, `restore ${location}/h --at-revision 6 --restored-at ${time} --id n2`, first.stderr)
       assert.include(first.stdout, `history ${location}/h.`)
       assert.include(first.stdout, "For n1: titan serve --id n1")
-      assert.notInclude(first.stderr, "can repeat")
       assert.match(first.stdout, /at revision 6, as of 20.*Z\..* --database shop --archive \S+archive\n.* replays/s)
       assert.include(first.stderr, "another time on each run")
       damage()
@@ -97,8 +96,8 @@ describe("an archive", () => {
       const second = yield* run()
       assert.include(second.stdout, `new cluster ${clusterId},`)
       assert.include(second.stdout, ` --skip-revisions ${skipRevisions}\n`)
-      assert.notInclude(second.stderr, "tokens can go back")
-      assert.include((yield* run("--at-revision", "6")).stderr, `has reached revision ${index + 5}, so fencing tokens`)
+      assert.notInclude(second.stderr, "will refuse to start")
+      assert.include((yield* run("--at-revision", "6")).stderr, `has reached revision ${index + 5}, so the new cluster`)
 
       yield* reach("later", index + 4e9)
       const pinned = yield* run("--skip-revisions", `${skipRevisions}`)

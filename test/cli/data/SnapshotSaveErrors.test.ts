@@ -84,15 +84,16 @@ describe("titan snapshot restore --restored-at", () => {
       assert.isFalse(existsSync(into))
     })))
 
-  it.live("is recommended if several servers are restored without it", () =>
+  it.live("is required to restore several servers from a file", () =>
     Effect.scoped(Effect.gen(function*() {
       const directory = yield* Titan.directory
       const peers = ["--peer", "n1=http://127.0.0.1:7101", "--peer", "n2=http://127.0.0.1:7102"]
       const restore = (name: string, ...flags: ReadonlyArray<string>) =>
         Titan.runHere(["snapshot", "restore", backup, "--id", "n1", "--data-dir", join(directory, name), ...flags])
+      assert.strictEqual((yield* restore("a", ...peers, "--skip-revisions", "5000000000")).code, 2)
       const without = yield* restore("a", ...peers)
-      assert.strictEqual(without.code, 0)
-      const time = /fencing tokens, revisions and sessions can repeat.* --restored-at (\S+)$/.exec(without.stderr)?.[1]
+      assert.deepStrictEqual([without.code, existsSync(join(directory, "a"))], [2, false])
+      const time = /--restored-at is missing.* --restored-at (\S+)/.exec(without.stderr)?.[1]
       assert.deepInclude(yield* restore("b", ...peers, "--restored-at", time ?? ""), { code: 0, stderr: "" })
       assert.deepInclude(yield* restore("c", ...peers.slice(0, 2)), { code: 0, stderr: "" })
     })), { tags: "slow" })

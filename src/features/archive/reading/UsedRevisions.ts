@@ -52,10 +52,10 @@ const isOf = ({ history }: Used, idPrefix: string): boolean =>
  * (`indexAt`) don't count either, so that revisions follow the clock wherever they can.
  */
 export const toSkip = (used: ReadonlyArray<Used>, index: LogIndex, restoredAtMs: number): number =>
-  used.filter((one) => one.last >= indexAt(restoredAtMs) && !isOf(one, RestoredId.make(restoredAtMs, "")))
+  used.filter((one) => one.last >= indexAt(restoredAtMs) && !isOf(one, RestoredId.prefixAt(restoredAtMs)))
     .map(({ last }) => (Math.floor(last / lostIndicesMax) + 2) * lostIndicesMax - index)
     .reduce((a, b) => Math.max(a, b), Restore.skippedIndicesDefault)
 
-/** Returns a history of another cluster with indices after `index`, if there is one. */
+/** Returns the highest history of another cluster, if it has indices after `index`. */
 export const findAbove = (used: ReadonlyArray<Used>, clusterId: string, index: LogIndex): Used | undefined =>
-  used.find((one) => one.last > index && !isOf(one, clusterId))
+  used.toSorted((a, b) => b.last - a.last).find((one) => one.last > index && !isOf(one, clusterId))

@@ -1,6 +1,7 @@
 /**
  * Recovers from a lost quorum: turns the directory of one stopped server into the directory of a
- * new cluster with that server as its only member.
+ * new cluster with that server as its only member. A copy of a single server's directory needs the
+ * same, because the original may have given out later indices.
  *
  * The new cluster keeps the server's whole log, including entries that may not have been committed.
  * Configuration entries become no-ops. The cluster gets a new id, so that the old servers and this
@@ -55,6 +56,7 @@ import { type Entry, type EntryId, type LogIndex, noop, sizeBytes, type Term } f
 import * as Numbering from "../../../domain/Numbering.ts"
 import type { Snapshot } from "../../../domain/Snapshot.ts"
 import { type Identity, Storage, StorageError } from "../../../services/Storage.ts"
+import * as RestoredId from "../../wire/RestoredId.ts"
 import * as DisksFile from "../DisksFile.ts"
 import * as DisposableFolders from "../DisposableFolders.ts"
 import * as MachineFile from "../MachineFile.ts"
@@ -92,9 +94,9 @@ export interface Held {
 
 /** The state that `examine` found. Paths are absolute, without symbolic links. */
 export type Found =
-  /** A server of a cluster with several members. `recover` would move its directory to `backup`. */
+  /** A server of the old cluster. `recover` would move its directory to `backup`. */
   | { readonly _tag: "Member"; readonly directory: string; readonly backup: string; readonly held: Held }
-  /** A server that is already the only member of its cluster, whether it was recovered or not. */
+  /** A server that was recovered, and whose new cluster has not begun yet. */
   | { readonly _tag: "Alone"; readonly directory: string; readonly held: Held }
   /**
    * A recovery that was interrupted before its last step, the rename of the new directory. The old
@@ -108,6 +110,8 @@ export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
    * derived from the clock (`Succession.ts`). It must not be below `Succession.gap`.
    */
   readonly skippedIndices?: number | undefined
+  /** An index that an earlier cluster is known to have reached. */
+  readonly aboveIndex?: LogIndex | undefined
 }
 
 export const lastHeld = ({ entries, prev }: Held): EntryId => entries[entries.length - 1] ?? prev
@@ -158,7 +162,8 @@ export const read = Effect.fnUntraced(function*(directory: string) {
   return held
 })
 
-const isAlone = ({ configuration, identity: { nodeId } }: Held): boolean =>
+/** Returns true if the server is the only member of its cluster. */
+export const isAlone = ({ configuration, identity: { nodeId } }: Held): boolean =>
   Configuration.members(configuration).join() === nodeId
 
 /** Counts the directories that earlier recoveries have moved aside. */
@@ -209,7 +214,7 @@ export const examine = Effect.fnUntraced(function*(
   }
   yield* lock(directory)
   const held = yield* read(directory)
-  if (isAlone(held)) return { _tag: "Alone", directory, held }
+  if (isAlone(held) && held.movesTo > 0) return { _tag: "Alone", directory, held }
   if (yield* File.isMountPoint(directory)) {
     return yield* refused(
       directory,
@@ -268,8 +273,9 @@ const copyNotes = Effect.fnUntraced(function*(from: string, identity: Identity) 
   if (machineNotes !== undefined && notes !== undefined) yield* machineNotes.write(notes)
 })
 
-/** The configuration, term and index with which the new cluster begins. */
+/** The id, configuration, term and index with which the new cluster begins. */
 interface Beginning {
+  readonly clusterId: string
   readonly alone: Configuration.Configuration
   readonly term: Term
   /** The new cluster's first index, to which the log skips ahead when the server starts. */
@@ -281,19 +287,23 @@ export const checkRoom = (directory: string, index: LogIndex): Effect.Effect<voi
   index <= Succession.indexMax ? Effect.void : Effect.fail(refused(
     directory,
     `the log cannot continue at index ${index}: the largest is ${Succession.indexMax}. Check the clock, or pass a ` +
-      "lower --skip-revisions"
+      "lower --skip-revisions or --above-revision"
   ))
 
-const planRecovered = Effect.fnUntraced(function*(directory: string, held: Held, skippedIndices: number | undefined) {
-  const nowMs = yield* Clock.currentTimeMillis
-  const last = lastHeld(held)
-  const source = { clusterId: held.identity.clusterId, last }
-  const byClock = skippedIndices === undefined ? Succession.indexAfter(source, nowMs) : undefined
-  const movesTo = byClock ?? Math.max(last.index + (skippedIndices ?? Succession.gap), Succession.indexAt(nowMs))
-  yield* checkRoom(directory, movesTo)
-  const term = Math.max(held.hardState.term, last.term, Numbering.termAt(nowMs)) + 1
-  return { alone: soleMember(held), term, movesTo } satisfies Beginning
-})
+const planRecovered = Effect.fnUntraced(
+  function*(directory: string, held: Held, { aboveIndex = 0, skippedIndices }: Options) {
+    const nowMs = yield* Clock.currentTimeMillis
+    const last = lastHeld(held)
+    const source = { clusterId: held.identity.clusterId, last }
+    const byClock = skippedIndices === undefined ? Succession.indexAfter(source, nowMs) : undefined
+    const afterSource = byClock ?? Math.max(last.index + (skippedIndices ?? Succession.gap), Succession.indexAt(nowMs))
+    const movesTo = Math.max(afterSource, Succession.above(aboveIndex))
+    yield* checkRoom(directory, movesTo)
+    const term = Math.max(held.hardState.term, last.term, Numbering.termAt(nowMs)) + 1
+    const clusterId = RestoredId.ofRecovery(held.identity.diskId, nowMs, randomBytes(4).toString("hex"))
+    return { clusterId, alone: soleMember(held), term, movesTo } satisfies Beginning
+  }
+)
 
 /**
  * Records in the header of the last segment that the log must continue at index `movesTo` when the
@@ -310,14 +320,10 @@ const write = Effect.fnUntraced(function*(
   to: string,
   from: string,
   held: Held,
-  { alone, movesTo, term }: Beginning,
+  { alone, clusterId, movesTo, term }: Beginning,
   options: Pick<Options, "segmentBytes">
 ) {
   const { entries, identity: { nodeId }, snapshot } = held
-  // The new cluster id begins with the last 8 characters of the old disk id. A client can thus
-  // recognize that the new cluster was recovered from a server of its own cluster
-  // (`OwnCluster.ts`).
-  const clusterId = held.identity.diskId.slice(-8) + randomBytes(4).toString("hex")
   const layer = StorageFile.layer({ ...options, directory: to, clusterId, nodeId })
   const written = Effect.gen(function*() {
     const storage = yield* Storage
@@ -378,7 +384,7 @@ const soleMember = ({ configuration, identity: { nodeId } }: Held): Configuratio
  */
 export const recover = Effect.fnUntraced(function*(
   found: Exclude<Found, { readonly _tag: "Alone" }>,
-  { skippedIndices, ...options }: Options = {}
+  { aboveIndex, skippedIndices, ...options }: Options = {}
 ) {
   const { backup, directory } = found
   const above = Path.dirname(directory)
@@ -386,7 +392,7 @@ export const recover = Effect.fnUntraced(function*(
   const finished = finishedPath(directory)
   let { held } = found
   if (found._tag === "Member") {
-    const beginning = yield* planRecovered(directory, held, skippedIndices)
+    const beginning = yield* planRecovered(directory, held, { aboveIndex, skippedIndices })
     for (const earlier of [unfinished, finished]) yield* removeWritten(earlier)
     yield* write(unfinished, directory, held, beginning, options)
     held = yield* verify(unfinished, held, beginning)

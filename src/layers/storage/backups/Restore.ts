@@ -45,14 +45,13 @@ import { createHash } from "node:crypto"
 import * as Path from "node:path"
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../../../domain/Entry.ts"
-import * as Levels from "../../../domain/Levels.ts"
+import type * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
 import { refusing } from "../../../services/machine/compatibility/StartupCheck.ts"
 import * as ReplayContent from "../../../services/node/recovery/ReplayContent.ts"
 import * as SessionContent from "../../../services/snapshot-content/SessionContent.ts"
 import { Storage, StorageError } from "../../../services/Storage.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { encodeEntries } from "../../wire/EntryCodec.ts"
 import * as RestoredId from "../../wire/RestoredId.ts"
 import * as DisposableFolders from "../DisposableFolders.ts"
@@ -109,8 +108,7 @@ export const skippedIndicesDefault = lostIndicesMax
 
 /**
  * Returns the value of `skippedIndices` for a restore at this time. Returns `undefined` if the time
- * is implausible (see `Succession.indexAfter`). Titan 0.6.0 and earlier don't compute this value,
- * but begin at the same index if the operator passes it as `--skip-revisions`.
+ * is implausible (see `Succession.indexAfter`).
  */
 export const toSkip = (source: Succession.Source, restoredAtMs: number): number | undefined => {
   const index = Succession.indexAfter(source, restoredAtMs)
@@ -184,37 +182,19 @@ export const planBeginning = (
 }
 
 /**
- * Returns true if Titan 0.2.0 and earlier can't start from a backup of this level. The stored
- * feature level combines two numbers: the state machine's level and Titan's. With Titan's key-value
- * store (`levelMin > 0`), the machine's level is Titan's level too. A user's machine (`levelMin` is
- * 0) numbers its own levels, so the second number is checked instead.
- */
-const needsLevel5 = (level: number | undefined, levelMin: number): boolean =>
-  (levelMin > 0 ? Levels.ofMachine(level) : Levels.ofTitan(level)) >= firstLevel.ownMachines
-
-/**
  * Returns a cluster id that is the same on every server restored from this state with this list of
  * servers and this time.
  */
 export const deriveClusterId = (
-  { folder, head, log, snapshot }: Source,
-  { last, level }: Beginning,
-  { levelMin = 0, restoredAtMs, urls }: Pick<Options, "levelMin" | "restoredAtMs" | "urls">
+  { folder = "", head, log, snapshot }: Source,
+  { last }: Beginning,
+  { restoredAtMs, urls }: Pick<Options, "restoredAtMs" | "urls">
 ): string => {
   const servers = Array.from(urls, ([id, url]) => `${id}=${url}`).toSorted()
-  // With a restore time, `last.index` may come from the clock and then doesn't identify the state.
-  // So also hash the source's last index. Leave it out if earlier versions of Titan can restore the
-  // source, because they don't hash it, and all versions must derive the same id.
-  const isNew = log !== undefined || needsLevel5(snapshot.level?.level, levelMin)
-  const state = isNew ? [(log ?? snapshot).last.index, folder ?? ""] : []
-  const what = ["restored", head.clusterId, last.term, last.index, servers, ...state]
-  // If this restore raises the backup's level, hash the new level too. Earlier versions keep the
-  // backup's level, and servers that begin at different levels must not form one cluster. Don't
-  // hash the level for an archive: earlier versions can't restore archives, and the servers may be
-  // restored from backups with different levels.
-  const isRaised = log === undefined && level !== undefined && level !== snapshot.level
-  const text = JSON.stringify(isRaised ? [...what, level.level] : what)
-  const hash = createHash("sha256").update(text).digest("hex").slice(0, 16)
+  // `last.index` may come from the clock and then doesn't identify the state, so also hash the
+  // source's last index.
+  const what = ["restored", head.clusterId, last.term, last.index, servers, (log ?? snapshot).last.index, folder]
+  const hash = createHash("sha256").update(JSON.stringify(what)).digest("hex").slice(0, 16)
   return restoredAtMs === undefined ? hash : RestoredId.make(restoredAtMs, hash)
 }
 

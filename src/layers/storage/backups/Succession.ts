@@ -27,9 +27,10 @@
  *
  * Suppose that cluster C replaced B, and began ahead of the clock. Until the clock has caught up
  * with C, restoring a source from before B gives lower indices than C has used. Such a source knows
- * nothing of C, but an archive of backups and logs shows which indices C has used
- * (`UsedRevisions.ts`). Without an archive, only the operator can know about C, so the operator
- * gets a warning.
+ * nothing of C, and no rule of the clock alone can help: two restores of one source may be a minute
+ * apart, with a whole gap between them. So Titan looks for traces of C in the archive
+ * (`UsedRevisions.ts`), and for B's backup beside the source (`LaterBackups.ts`). Without either,
+ * only the operator knows about C, and can pass its latest revision.
  */
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
@@ -81,13 +82,13 @@ export interface Source {
 }
 
 /**
- * Returns the clock's index for the time at which the source's cluster began. That time is normally
- * derived from the term of the source's last entry. For a restored cluster it is read from the
- * cluster id instead, because the first snapshot still has a term of the previous cluster.
+ * Returns the clock's index for the time at which the source's cluster began. The id of a restored
+ * or recovered cluster has that time. Otherwise it is derived from the term of the source's last
+ * entry, which gives a later time if a sole voter has restarted.
  */
 const clockAtBeginning = ({ clusterId, last }: Source): LogIndex => {
-  const restoredAt = RestoredId.timeIn(clusterId)
-  return restoredAt === undefined ? last.term * indicesPerTerm + aboveEmpty : indexAt(Date.parse(restoredAt))
+  const beganMs = RestoredId.beganMs(clusterId)
+  return beganMs === undefined ? last.term * indicesPerTerm + aboveEmpty : indexAt(beganMs)
 }
 
 /**
@@ -106,16 +107,17 @@ export const indexAfter = (source: Source, timeMs: number): LogIndex | undefined
 }
 
 /**
- * Returns the warning for a time at which `indexAfter` has no result. The new cluster then begins
- * above its source, but maybe not above other clusters. It is only a warning, because scripts that
- * were written for earlier releases must still work on a machine with a wrong clock.
+ * Returns the lowest index after which a cluster may begin if an earlier cluster is known to have
+ * reached `revision`. That cluster may have written more entries since.
  */
+export const above = (revision: LogIndex): LogIndex => revision + lostIndicesMax
+
+/** Returns the refusal of a time at which `indexAfter` has no result. */
 export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string =>
   `the time ${RestoredId.timeText(timeMs)} is ${
     termAt(timeMs) > 0 ? `before the beginning of cluster ${clusterId}` : "not between 2026 and 2060"
-  }. If this data has been restored or recovered before, fencing tokens can go back or repeat. Then correct the time, ` +
-  `or pass --skip-revisions with a number from ${gap} that takes the new cluster above the latest revision of the ` +
-  "one that it replaces"
+  }, so fencing tokens could go back or repeat. Correct the time, or pass --above-revision with the latest revision ` +
+  "of the cluster that you replace"
 
 /**
  * Returns the time at which the clock's index reaches `index`, or `undefined` if it already has at

@@ -118,7 +118,7 @@ export const recover = Effect.fnUntraced(function*(
   if (recovered.damage === undefined || !NodeState.needsSnapshot(state)) return started
   if (NodeState.listPeers(state).length === 0) {
     const message =
-      `${recovered.damage}. There is no other server to get it from: restore a backup, or a copy of the directory`
+      `${recovered.damage}. There is no other server to get it from: restore a backup, or recover a copy of the directory`
     return yield* new StorageError({ reason: "Corrupt", path: id, message })
   }
   yield* Effect.annotateLogs(Effect.logWarning("this server has lost its state and waits for a leader's snapshot"), {

@@ -53,7 +53,7 @@ const isRecovered = Effect.fnUntraced(function*(
 ) {
   yield* session(layerOf(directory, "ignored"), (storage, found) =>
     Effect.gen(function*() {
-      assert.match(storage.identity.clusterId, /^[0-9a-f]{16}$/)
+      assert.match(storage.identity.clusterId, /^[0-9a-f]{8}-recovered-/)
       assert.isFalse(storage.knownDisks.isAdmitted)
       const alone = ofVoters(["n1"], new Map([["n1", "http://10.0.0.1:7101"]]))
       assert.deepStrictEqual(found.configuration, alone)

@@ -118,12 +118,6 @@ describe("a replay", () => {
       const end = cluster.upTo(one)
       assert.strictEqual(yield* countIds(end, cluster.upTo(one, lastIndexOf(one)), { ...end, folder: "other" }), 3)
       assert.strictEqual(yield* countIds(one, other), 2)
-      // Released versions restore these too, and must compute the same id.
-      const atLevel4 = (source: Restore.Source) => ({
-        ...source,
-        snapshot: { ...source.snapshot, level: { level: 4, index: 1 } }
-      })
-      assert.strictEqual(yield* countIds(atLevel4(one), atLevel4(other)), 1)
     }))
 
   it.live("follows a level that rises in the entries, and then begins at the lowest level", () =>

@@ -24,7 +24,7 @@ const start = (stage: Stage) => {
         ? Effect.map(Counter.next("a"), (number) => ({ first: number, last: number }))
         : Counter.take("a", count)
     )
-    // A restored counter repeats the numbers since the backup, as documented.
+    // Simulated clusters lack the ids of restored ones, so their counters repeat after a restore.
     if (cluster !== stage.servers.clusters) return
     const mine: Taken = { ...block, by: program.name, atMs: stage.nowMs, cluster }
     if (mine.last - mine.first + 1 !== count) {
