@@ -126,7 +126,7 @@ export const ask = Effect.fnUntraced(function*(request: Request) {
   }
 })
 
-/** Returns the id of the cluster that `server` belongs to, or `undefined` if it doesn't say so soon. */
+/** Returns the id of the cluster of `server`, or `undefined` if it doesn't answer soon. */
 export const clusterAt = Effect.fnUntraced(
   function*(server: string, { tls, token }: Security) {
     const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })

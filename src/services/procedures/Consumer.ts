@@ -102,7 +102,7 @@ const serve = Effect.fnUntraced(function*<R>(
   if (hosted === undefined || hooks === undefined) {
     const advice = machine === undefined ? "remove alone: true" : "serve the machine, or give its client alone: true"
     const problem = `the consumer ${name} would get no events, because this server lacks its machine; ${advice}`
-    // `fork` passes the defect on. A test cluster doesn't, since its nodes can get the machine later.
+    // The defect fails `fork`, except in a test cluster, whose nodes can get the machine later.
     return yield* Effect.andThen(Effect.logError(problem), Effect.die(new TypeError(problem)))
   }
   const consumer = yield* hooks.consumers.local.add({ name, start, version })
