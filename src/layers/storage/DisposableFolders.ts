@@ -98,11 +98,11 @@ const find = (directory: string): Found | undefined => {
   }
 }
 
-const hasData = (directory: string): boolean => {
+const namesIn = (directory: string): ReadonlyArray<string> => {
   try {
-    return readdirSync(directory).some(isSegmentName)
+    return readdirSync(directory)
   } catch {
-    return false
+    return []
   }
 }
 
@@ -114,20 +114,27 @@ const betterPath = ({ folder, path }: Found): string => {
   return Path.join(Path.dirname(folder), "data", name === "data" || path === real(folder) ? "" : name)
 }
 
-/**
- * Returns an error message if `directory` is in a folder that tools certainly delete. `setting` is
- * the option that the message names. There is no error if `serverDirectory` already has a log, so
- * that an existing server still starts.
- */
-export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined => {
+const refusal = (directory: string, setting: string): string | undefined => {
   const found = find(directory)
-  if (found?.risk !== "Certain" || hasData(serverDirectory)) return undefined
+  if (found?.risk !== "Certain") return undefined
   const relative = Path.isAbsolute(directory) ? "" : ` A relative path begins at ${process.cwd()}.`
   return `${setting}: ${
     describe(found)
   } with all data.${relative} Nothing was created. Give an absolute path outside ` +
     `of that folder, such as ${betterPath(found)}`
 }
+
+/**
+ * Returns an error message if `directory` is in a folder that tools certainly delete. `setting` is
+ * the option that the message names. There is no error if `serverDirectory` already has a log, so
+ * that an existing server still starts.
+ */
+export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined =>
+  namesIn(serverDirectory).some(isSegmentName) ? undefined : refusal(directory, setting)
+
+/** Like `problem`, for backups or an archive. Accepts a directory that has any content. */
+export const backupProblem = (directory: string, setting: string): string | undefined =>
+  namesIn(directory).length > 0 ? undefined : refusal(directory, setting)
 
 /** Warns if tools may delete `directory`. */
 export const warn = (directory: string): Effect.Effect<void> =>

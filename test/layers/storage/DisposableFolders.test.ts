@@ -93,6 +93,20 @@ describe("a new data directory", () => {
     }))
 })
 
+describe("a directory for backups or an archive in a folder that tools delete", () => {
+  it.live.each(["--backup-dir", "--archive"])(
+    "is refused as %s until it has content",
+    (flag) =>
+      Effect.gen(function*() {
+        const root = yield* project("dist/used/file")
+        const server = ["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:7101", "--data-dir", join(root, "data")]
+        const check = (name: string) => runHere([...server, flag, join(root, "dist", name), "--print-config"])
+        assert.include((yield* check("new")).stderr, `${flag}: ${root}/dist/new is in ${root}/dist`)
+        assert.strictEqual((yield* check("used")).code, 0)
+      })
+  )
+})
+
 describe("existing data in a folder that tools delete", () => {
   it.live("opens with a warning, and can be recovered", () =>
     Effect.gen(function*() {
