@@ -150,7 +150,7 @@ const access = {
     flag: "tokens",
     type: "file",
     meaning:
-      "File with the hashes of the tokens that clients may use, one line NAME ROLE sha256:HEX for each, as printed by titan token new; reloaded when it changes"
+      "File with the hashes of the tokens that clients may use, one line for each, as printed by titan token new; reloaded when it changes. Required with TLS on an address that other machines can reach"
   },
   allowPlaintext: {
     flag: "allow-plaintext-from-anywhere",

@@ -31,8 +31,8 @@ NodeRuntime.runMain(Effect.provide(program, Machine.serve([StartsLive], (machine
 const parent = `
 import { spawn } from "node:child_process"
 const { pid } = spawn("sleep", ["600"], { stdio: "ignore" })
-const { PORT, TITAN_DATA_DIR, TITAN_ID } = process.env
-console.log(TITAN_ID, PORT, TITAN_DATA_DIR, "pids", process.pid, pid)
+const { PORT, TITAN_DATA_DIR, TITAN_DEV_COPY, TITAN_ID } = process.env
+console.log(TITAN_ID, PORT, TITAN_DATA_DIR, TITAN_DEV_COPY, "pids", process.pid, pid)
 `
 
 const project = Effect.fnUntraced(function*(program: string) {
@@ -74,7 +74,9 @@ describe.skipIf(process.platform !== "linux")("titan dev with a program", () => 
       const { cwd, dev, port } = yield* project(parent)
       const running = yield* dev([])
       const printed = yield* running.printed(allStarted)
-      for (const n of [1, 2, 3]) assert.include(printed, `n${n} | n${n} ${port + 2 + n} ${join(cwd, `.titan/n${n}`)} `)
+      for (const n of [1, 2, 3]) {
+        assert.include(printed, `n${n} | n${n} ${port + 2 + n} ${join(cwd, `.titan/n${n}`)} true `)
+      }
       process.kill(Number(readFileSync(join(cwd, ".titan/n2.pid"), "utf8")), "SIGKILL")
       yield* running.printed(/n2 was stopped by SIGKILL/)
       assert.lengthOf(pidsIn(printed).filter(isRunning), 4)

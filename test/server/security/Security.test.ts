@@ -338,13 +338,13 @@ describe("TLS and token files that change while a server runs", () => {
           yield* Effect.forkScoped(follow, { startImmediately: true })
           write("tokens", `${root.line}\n${shop.line.replace(from, to)}\n`)
           process.emit("SIGHUP", "SIGHUP")
-          const { level } = yield* line(
+          const { text } = yield* line(
             lines,
             "the token of an invalid line",
             "cannot reload",
             "the tokens were read again"
           )
-          assert.strictEqual(level, "Error")
+          assert.include(text, "the token of an invalid line is revoked")
           yield* line(lines, "the tokens were read again")
           assert.deepStrictEqual(before.map((grant) => grant.isRevoked()), [false, true])
           assert.isUndefined(tokens?.grantOf(`Bearer ${shop.token}`))
