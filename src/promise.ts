@@ -240,9 +240,8 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * **Details**
  *
  * Resolves when the server listens. A new cluster has a leader a moment after all of its servers
- * have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for a
- * leader. If this server leads, `close` first hands over the leadership. The options are those of
- * `Server.layer`.
+ * have started. Requests wait 5 seconds for a leader. If this server leads, `close` first hands
+ * over the leadership. The options are those of `Server.layer`.
  *
  * If another process has locked the data directory, `serve` waits up to 10 seconds for that process
  * to stop. It waits longer if that process has called `close`.

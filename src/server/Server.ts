@@ -168,9 +168,8 @@ const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(optio
  * that one, and no key-value store.
  *
  * The layer is ready when the server listens. A new cluster has a leader a moment after all of its
- * servers have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for
- * a leader. When the layer closes, requests to your `routes` get 5 seconds to finish. Then the
- * server hands over its leadership.
+ * servers have started. Requests wait 5 seconds for a leader. When the layer closes, requests to
+ * your `routes` get 5 seconds to finish. Then the server hands over its leadership.
  *
  * **Gotchas**
  *

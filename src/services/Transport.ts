@@ -222,16 +222,15 @@ export class Transport extends Context.Service<Transport, {
    * `stayed` lists the members that were not removed since the previous configuration. Treat each
    * of them as the same server, even if its address has changed.
    *
-   * A server with an empty log passes `empty` in its first call. The transport may then ask the
+   * A server with an empty log sets `isEmpty` in its first call. The transport may then ask the
    * other servers which cluster this one belongs to. If it does, `isNew` returns true, and the
-   * transport delivers `Begins` once it has the answer. `empty.hasWaited` is true if an earlier
-   * process of this server found a cluster in which the server was not a member.
+   * transport delivers `Begins` once it has the answer.
    */
   readonly reconfigure: (
     configuration: Configuration,
     committed?: Configuration,
     stayed?: ReadonlyArray<NodeId>,
-    empty?: { readonly hasWaited: boolean }
+    isEmpty?: boolean
   ) => Effect.Effect<void>
   /**
    * Called on the leader when the member `id` has forgotten entries that it had acknowledged.

@@ -73,7 +73,6 @@ describe("mistakes of a first cluster", () => {
 
   it.live("a server with a typo in its list names the difference, and can join with the same directory", () =>
     play(async ({ disk, peers, start, url }) => {
-      // A cluster of three would wait 15 seconds for its third voter.
       const n1 = await start(1, { peers: peers(1) })
       await n1.put("a", "1")
       const body = JSON.stringify({ id: "n2", url: url(2), becomes: "learner" })

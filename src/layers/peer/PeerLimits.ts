@@ -114,9 +114,3 @@ export const silentMsMax = 30_000
  * stranger is a server that is neither a member nor in the option `urls`. The latest ones are kept.
  */
 export const strangersMax = 16
-
-/**
- * The default time, in milliseconds, after which a majority begins a new cluster without the voters
- * that have not answered.
- */
-export const absentVoterMsDefault = 15_000

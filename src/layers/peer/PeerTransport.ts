@@ -52,7 +52,7 @@ import { PeerTraffic } from "./messages/PeerTraffic.ts"
 import { movedMembers, warnOfLocalAddresses } from "./outbound/AddressChecks.ts"
 import * as MembershipCheck from "./outbound/MembershipCheck.ts"
 import * as Outboxes from "./outbound/Outboxes.ts"
-import { absentVoterMsDefault, defaults, limitsFor, type PeerLimits } from "./PeerLimits.ts"
+import { defaults, limitsFor, type PeerLimits } from "./PeerLimits.ts"
 import type { TransportState } from "./TransportState.ts"
 
 export { defaults, type Limits, type PeerLimits } from "./PeerLimits.ts"
@@ -73,12 +73,6 @@ export interface Options extends Partial<PeerLimits> {
    * `0.0.0.0` and `[::]` are addresses to listen on, not to call; the log warns of them.
    */
   readonly urls: ReadonlyMap<NodeId, string>
-  /**
-   * The time that a new server waits for initial voters that do not answer, in milliseconds. After
-   * that, a majority begins the cluster without them. A voter that takes longer to start, and holds
-   * the data of an older cluster, is not part of the new one. Default 15,000.
-   */
-  readonly absentVoterMs?: number
   /**
    * If present, servers connect only over TLS, and each side must show a certificate that names it.
    * The HTTP server must then request certificates (`requestCert`) and leave the refusal of invalid
@@ -134,13 +128,13 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     begins(configuration)
     for (const { retryNow } of outboxes.values()) retryNow.openUnsafe()
   }
-  const { absentVoterMs = absentVoterMsDefault, etcdUrl } = options
+  const { etcdUrl } = options
   let viewOfNode: (() => NodeView) | undefined
   const useView = (given: () => NodeView): void => void (viewOfNode = given)
   const view = (): NodeView | undefined => viewOfNode?.()
   const gap = Latch.makeUnsafe()
   const listeners = { onAdmitted, onBeginning, onGap: () => void gap.openUnsafe() }
-  const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, view, ...listeners })
+  const registry = yield* PeerRegistry.make({ id, urls, etcdUrl, view, ...listeners })
   const { processes } = registry
   const state: TransportState = {
     ...registry,
@@ -159,16 +153,18 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     state,
     scope
   )
-  const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(function*(next, committed, stayed, empty) {
-    yield* state.reconfigure(next, committed ?? next, stayed, empty)
-    onAddresses()
-    // Call the peers that have refused this server again, because they may accept it under the new
-    // membership.
-    for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
-    // Call every member now, even if there is nothing to send, so that the servers learn the ids of
-    // each other's disks. Otherwise they could not notice later that a server has lost its disk.
-    yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
-  })
+  const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(
+    function*(next, committed, stayed, isEmpty) {
+      yield* state.reconfigure(next, committed ?? next, stayed, isEmpty)
+      onAddresses()
+      // Call the peers that have refused this server again, because they may accept it under the new
+      // membership.
+      for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
+      // Call every member now, even if there is nothing to send, so that the servers learn the ids of
+      // each other's disks. Otherwise they could not notice later that a server has lost its disk.
+      yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
+    }
+  )
   const configure = (settings: Settings): void => {
     state.settings = settings
     state.limits = { ...limitsFor(settings), ...options }
@@ -249,7 +245,6 @@ export const urlOf: Effect.Effect<(id: NodeId) => string | undefined, never, Pee
 const optionNames: Readonly<Record<string, true>> = {
   id: true,
   urls: true,
-  absentVoterMs: true,
   tls: true,
   etcdUrl: true,
   ...Object.fromEntries(Object.keys(defaults).map((name) => [name, true]))

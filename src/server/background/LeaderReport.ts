@@ -7,7 +7,6 @@ import type * as Scope from "effect/Scope"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
-import { absentVoterMsDefault } from "../../layers/peer/PeerLimits.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { type Outlined, outlineOf } from "../../services/status/Outline.ts"
 import * as Readiness from "../../services/status/Readiness.ts"
@@ -37,7 +36,7 @@ const describeNeeded = ({ outgoing, voters }: Configuration.Configuration): stri
 
 const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
   if (status.removedBy !== undefined) return removedText(status.id)
-  const { configuration, configurationIndex, lastLogIndex, peers } = status
+  const { configuration, peers } = status
   const withUrl = (id: NodeId): string => {
     const url = urlOf(id)
     return url === undefined ? id : `${id} (${url})`
@@ -46,10 +45,9 @@ const describe = (status: Status, urlOf: UrlOf, name: Name): string => {
   const advice = isMissing
     ? `start the servers that are down, and check the addresses in ${name("peers")}`
     : "the logs of these servers may say why they elect none"
-  const isNew = lastLogIndex === 0 && configurationIndex === 0
   return [
     `${Readiness.describeLeaderless(status, withUrl)}. A leader needs ${describeNeeded(configuration)}: ${advice}`,
-    isMissing && isNew ? `. A new cluster first waits ${absentVoterMsDefault / 1000} seconds for all voters` : "",
+    Readiness.foundingAdvice(status),
     Readiness.refusalAdvice(status)
   ].join("")
 }

@@ -13,6 +13,7 @@ import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
 import * as AddressChanges from "./cluster/AddressChanges.ts"
 import { FeatureLevels } from "./cluster/FeatureLevels.ts"
+import * as Founding from "./cluster/Founding.ts"
 import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
 import * as NewServer from "./cluster/NewServer.ts"
@@ -242,6 +243,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.diskMonitor,
     parts.subscriptions,
     parts.levels,
+    Founding.make(parts),
     parts.timelines,
     parts.upgrades,
     parts.missedCommands,

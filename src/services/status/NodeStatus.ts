@@ -55,6 +55,11 @@ export interface Status extends CoreStatus, SharedFields {
    * (`titanLevel`) if a user's state machine runs without the key-value store.
    */
   readonly supportedTitanLevels?: ReadonlyMap<NodeId, number>
+  /**
+   * Present in a new cluster until its first feature level is committed. The cluster needs all its
+   * members for that.
+   */
+  readonly isFounding?: true
   /** The milliseconds for which a write to this server's log has hung, if one does. */
   readonly diskHungMs?: number | undefined
   /** Present while a full disk still has room for the log, so that deletes work. */

@@ -116,6 +116,17 @@ export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
     : `. Its log has the reason. It may have been removed: run titan member list on another server. If ${id} is not listed, stop it, and start a server with a new id, an empty data directory and --join`
 }
 
+/** Returns the other members to which this server has no connection. */
+const absentMembers = ({ configuration, peers }: Status): ReadonlyArray<NodeId> =>
+  peers.filter(({ id, problem }) => problem !== undefined && Configuration.isMember(configuration, id))
+    .map(({ id }) => id)
+
+/** Returns advice for a server without entries that waits for other servers, or "". */
+export const foundingAdvice = (status: Status): string => {
+  const absent = status.lastLogIndex === 0 ? absentMembers(status) : []
+  return absent.length === 0 ? "" : `. A new cluster needs every server of its list, and waits for ${listed(absent)}`
+}
+
 const leader = (status: Status): Check => {
   const { electionTimeoutMsMax, id, leaderId, leaderless, role, term } = status
   if (status.removedBy !== undefined) return check("leader", "no leader contacts a server that was removed", "")
@@ -126,7 +137,20 @@ const leader = (status: Status): Check => {
   if (leaderless?.wasLed === true && !hasLasted(leaderless, electionsMax, electionTimeoutMsMax)) {
     return check("leader", undefined, `an election is under way; ${found}`)
   }
-  return check("leader", `${found}; ${id} is a ${role.toLowerCase()} in term ${term}${refusalAdvice(status)}`, "")
+  const advice = foundingAdvice(status) + refusalAdvice(status)
+  return check("leader", `${found}; ${id} is a ${role.toLowerCase()} in term ${term}${advice}`, "")
+}
+
+/**
+ * Fails if a member of a new cluster has left before the first feature level was committed. The
+ * others can elect a leader, but it refuses locks, queues and all else that needs a level.
+ */
+const founding = (status: Status): ReadonlyArray<Check> => {
+  const absent = status.isFounding === true ? absentMembers(status) : []
+  if (absent.length === 0) return []
+  const problem = `this new cluster needs all its members once, and waits for ${listed(absent)}. ` +
+    "Start each of them, or remove it with titan member remove"
+  return [check("founding", problem, "")]
 }
 
 /** A leader contacts only members, so a new server that knows a leader has been added. */
@@ -274,6 +298,7 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   ...comparison(status),
   machine(status),
   leader(status),
+  ...founding(status),
   ...snapshots(status),
   commits(status),
   log(status),

@@ -75,7 +75,7 @@ describe("a server without a leader", () => {
         yield* TestClock.adjust("5 seconds")
         const { text } = yield* Queue.take(lines)
         assert.include(text, "2 of 3 voters reachable, n3 (http://n3:7101) refused the connection")
-        assert.include(text, "A new cluster first waits 15 seconds for all voters")
+        assert.include(text, "A new cluster needs every server of its list, and waits for n3")
       })
     ))
 

@@ -47,7 +47,7 @@ describe("the readiness of a server", () => {
     const three = follower(["n1", "n2", "n3"], { leaderId: undefined, leaderless, role: "PreCandidate", term: 7 })
     const refused = [peer("n2", "ConnectionRefused"), peer("n3", "ConnectionRefused")]
     assert.strictEqual(
-      problem({ ...three, peers: refused }),
+      problem({ ...three, peers: refused, lastLogIndex: 5 }),
       "no leader for 3.2 s: 1 of 3 voters reachable, n2 and n3 refused the connection; n1 is a precandidate in term 7"
     )
     assert.strictEqual(

@@ -12,8 +12,8 @@
  * - A cluster with exactly these voters exists: this server is late, and takes part in it.
  * - A cluster with other voters exists: this server waits until a member adds it, and takes part in
  *   no election.
- * - Some voters do not answer: a majority begins without them after a grace period. The period
- *   gives slow voters time to start, because they may hold data.
+ * - Some voters do not answer: this server keeps asking, however long that takes, because a silent
+ *   voter may hold data.
  *
  * This server also asks an unlisted server that sends it messages, because that may be the leader
  * which has added it. That answer counts only if it names this server as a member. Any other could
@@ -66,19 +66,11 @@ const isSameSet = (a: ReadonlyArray<NodeId>, b: ReadonlyArray<NodeId>): boolean 
 export class ClusterChoice {
   readonly #id: NodeId
   readonly #answers = new Map<NodeId, Answer>()
-  #needsAll: boolean
-  #isGraceOver = false
   readonly list: Configuration.Configuration
 
-  /**
-   * With `needsAll`, a new cluster never begins without some of the listed voters, even after the
-   * grace period. It is set if this server has found an existing cluster before, because an absent
-   * voter may hold that cluster's data.
-   */
-  constructor(id: NodeId, list: Configuration.Configuration, needsAll: boolean) {
+  constructor(id: NodeId, list: Configuration.Configuration) {
     this.#id = id
     this.list = list
-    this.#needsAll = needsAll
   }
 
   #judge(peer: NodeId, { isMember, standing, voters = [] }: Report): Answer {
@@ -103,8 +95,6 @@ export class ClusterChoice {
 
   #remember(peer: NodeId, answer: Answer): void {
     const isListed = Configuration.isMember(this.list, peer)
-    // A cluster exists, and a silent voter may hold its data, even if `peer` removes this server.
-    if (!isListed && answer === "CountsThis") this.#needsAll = true
     if (isListed || answer === "CountsThis") this.#answers.set(peer, answer)
     else this.#answers.delete(peer)
   }
@@ -124,10 +114,6 @@ export class ClusterChoice {
     this.#remember(peer, standing === "New" ? "Differs" : standing === "Waiting" ? "Waits" : "IsElsewhere")
   }
 
-  endGracePeriod(): void {
-    this.#isGraceOver = true
-  }
-
   #withAnswer(answer: Answer): ReadonlyArray<NodeId> {
     return [...this.#answers].filter(([, one]) => one === answer).map(([id]) => id)
   }
@@ -140,8 +126,7 @@ export class ClusterChoice {
       [this.#id, ...this.#withAnswer("Agrees"), ...this.#withAnswer("HasBegun")].map((id) => [id, true])
     )
     if (tally(this.list, consents) !== "won") return "Asking"
-    const mayBeWithoutSome = this.#isGraceOver && !this.#needsAll
-    return !this.isFirst() || this.missing().length === 0 || mayBeWithoutSome ? "Begins" : "Asking"
+    return !this.#isFirst() || this.missing().length === 0 ? "Begins" : "Asking"
   }
 
   /**
@@ -152,17 +137,21 @@ export class ClusterChoice {
     return this.#answers.get(peer) === "CountsThis"
   }
 
+  /** Returns true if `peer` was new when it last answered, and has agreed to begin. */
+  hasAgreed(peer: NodeId): boolean {
+    return this.#answers.get(peer) === "Agrees"
+  }
+
   /** Returns the listed voters that have not agreed to begin. */
   missing(): ReadonlyArray<NodeId> {
-    const agreed = this.#withAnswer("Agrees")
-    return this.list.voters.filter((id) => id !== this.#id && !agreed.includes(id))
+    return this.list.voters.filter((id) => id !== this.#id && !this.hasAgreed(id))
   }
 
   /**
    * Returns true if no other voter is known to have begun this cluster. Learners do not count,
    * because they act as members without first asking the other servers.
    */
-  isFirst(): boolean {
+  #isFirst(): boolean {
     return !this.#withAnswer("HasBegun").some((id) => this.list.voters.includes(id))
   }
 }

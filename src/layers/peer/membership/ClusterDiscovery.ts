@@ -12,18 +12,8 @@ import type { OtherCluster } from "../connections/PeerInbox.ts"
 import type { MemberState, Refused, Welcome } from "../connections/PeerRpc.ts"
 import { ClusterChoice, type Verdict } from "./ClusterChoice.ts"
 
-/** Facts about a server whose log is empty. */
-export interface EmptyLog {
-  /**
-   * True if an earlier process of this server found a cluster that did not count it among its
-   * members.
-   */
-  readonly hasWaited: boolean
-}
-
 interface Options {
   readonly id: NodeId
-  readonly absentVoterMs: number
   readonly onBeginning: (configuration: Configuration.Configuration) => void
 }
 
@@ -58,39 +48,23 @@ export class ClusterDiscovery {
     return isToBeAdded(this.#choice.verdict) ? "Waiting" : "New"
   }
 
-  start(list: Configuration.Configuration, { hasWaited }: EmptyLog): void {
-    this.#choice = new ClusterChoice(this.#options.id, list, hasWaited)
-  }
-
   /**
-   * Logs which voters are missing, and runs `decide` when the grace period for absent voters
-   * (`absentVoterMs`) is over.
+   * Starts the search. Returns an effect that waits a moment, and then logs which voters are still
+   * missing.
    */
-  watch(decide: Effect.Effect<unknown>): Effect.Effect<unknown> {
-    const { absentVoterMs } = this.#options
-    const log = Effect.suspend(() => this.#logMissing())
-    const end = Effect.suspend(() => {
-      this.#choice?.endGracePeriod()
-      return decide
-    })
-    const first = Math.min(quietMs, absentVoterMs)
-    return Effect.sleep(first).pipe(
-      Effect.andThen(log),
-      Effect.andThen(Effect.sleep(absentVoterMs - first)),
-      Effect.andThen(end)
-    )
+  start(list: Configuration.Configuration): Effect.Effect<void> {
+    this.#choice = new ClusterChoice(this.#options.id, list)
+    return Effect.delay(Effect.suspend(() => this.#logMissing()), quietMs)
   }
 
   #logMissing(): Effect.Effect<void> {
     const choice = this.#choice
     if (choice?.verdict !== "Asking") return Effect.void
     const text =
-      "this new server waits for every voter of its list, because a voter that does not answer may hold the cluster's data; after a while a "
-      + "majority that agrees begins without the others"
+      "this new server waits for every voter of its list, because a voter that does not answer may hold the cluster's data"
     return Effect.annotateLogs(Effect.logInfo(text), {
       node: this.#options.id,
-      missing: listed(choice.missing()),
-      beginsAfterMs: this.#options.absentVoterMs
+      missing: listed(choice.missing())
     })
   }
 
@@ -137,19 +111,15 @@ export class ClusterDiscovery {
 
   /**
    * Begins the cluster, or takes part in an existing one with exactly the listed voters. Returns
-   * `undefined` if the answers so far don't allow that.
+   * false if the answers so far don't allow that.
    */
-  begin(): Effect.Effect<void> | undefined {
+  begin(): boolean {
     const choice = this.#choice
-    if (choice === undefined) return Effect.void
-    if (choice.verdict !== "Begins") return undefined
+    if (choice === undefined) return true
+    if (choice.verdict !== "Begins") return false
     this.#choice = undefined
     this.#options.onBeginning(choice.list)
-    const missing = choice.isFirst() ? choice.missing() : []
-    if (missing.length === 0) return Effect.void
-    const text =
-      "a majority begins a new, empty cluster without some voters of its list; if one of those has data, stop these servers and empty their directories"
-    return Effect.annotateLogs(Effect.logWarning(text), { node: this.#options.id, missing: listed(missing) })
+    return true
   }
 
   /**
@@ -168,6 +138,11 @@ export class ClusterDiscovery {
    */
   mayTalkTo(peer: NodeId): boolean | undefined {
     return this.#choice?.isCountedBy(peer)
+  }
+
+  /** Returns true if this server still searches, and `peer` was new when it last answered. */
+  hasAgreed(peer: NodeId): boolean {
+    return this.#choice?.hasAgreed(peer) === true
   }
 
   get otherCluster(): Effect.Effect<OtherCluster> {

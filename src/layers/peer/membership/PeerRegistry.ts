@@ -18,7 +18,7 @@ import { DiskRefused, type OtherCluster, PeerInbox } from "../connections/PeerIn
 import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
-import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
+import { ClusterDiscovery } from "./ClusterDiscovery.ts"
 import { type Report, reportIn, sinceOf } from "./DiskReports.ts"
 import * as DuplicateId from "./DuplicateId.ts"
 import { withFailureLog } from "./FailedWrites.ts"
@@ -43,6 +43,7 @@ export interface PeerRegistry {
   readonly isNew: () => boolean
   /** Returns true if this server has found an existing cluster, and waits to be added to it. */
   readonly isWaiting: () => boolean
+  readonly hasAgreed: ClusterDiscovery["hasAgreed"]
   readonly view: Options["view"]
   /** Returns the peer whose report proves that this server was removed from the cluster, if any. */
   readonly removedBy: () => NodeId | undefined
@@ -64,7 +65,7 @@ export interface PeerRegistry {
     next: Configuration.Configuration,
     committed: Configuration.Configuration,
     stayed?: ReadonlyArray<NodeId>,
-    empty?: EmptyLog
+    isEmpty?: boolean
   ) => Effect.Effect<void>
   /**
    * Refuses the present disk of `peer` from then on, because that disk lacks entries that `peer`
@@ -84,8 +85,6 @@ const retryMs = 1000
 interface Options {
   readonly id: NodeId
   readonly urls: ReadonlyMap<NodeId, string>
-  /** The time that a new server waits for listed voters that do not answer, in milliseconds. */
-  readonly absentVoterMs: number
   /** The URL at which this server serves clients of etcd, if it does. */
   readonly etcdUrl: string | undefined
   /** Returns the state of the node, or `undefined` if the transport has no node. */
@@ -130,12 +129,10 @@ const admit = (known: Known): Effect.Effect<unknown> =>
   known.disks.admit.pipe(
     Effect.retry(Schedule.spaced(retryMs)),
     Effect.ignore,
-    Effect.andThen(Effect.suspend(() => {
-      const begun = known.discovery.begin()
-      if (begun === undefined) return Effect.void
+    Effect.andThen(Effect.sync(() => {
+      if (!known.discovery.begin()) return
       known.admission.open()
       known.onAdmitted()
-      return begun
     })),
     Effect.forkIn(known.scope)
   )
@@ -325,7 +322,7 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
   const { addresses, admission, discovery } = known
   const changes = new MemberChanges(known.id, known.disks, known.onGap)
   let hasBegun = false
-  return Effect.fnUntraced(function*(next, committed, stayed = [], empty = undefined) {
+  return Effect.fnUntraced(function*(next, committed, stayed = [], isEmpty = false) {
     // A new server ignores `Configuration.unknown`, and keeps the list of servers that it was
     // started with. That list has the addresses of the servers that may add this one.
     if (discovery.standing !== undefined && Configuration.isUnknown(next)) return changes.skip(known.view())
@@ -341,11 +338,9 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
       return
     }
     hasBegun = true
-    admission.begin(next, empty !== undefined)
+    admission.begin(next, isEmpty)
     if (admission.isOpen) return yield* Effect.asVoid(admit(known))
-    if (empty === undefined) return
-    discovery.start(next, empty)
-    yield* Effect.forkIn(discovery.watch(decide(known)), known.scope)
+    if (isEmpty) yield* Effect.forkIn(discovery.start(next), known.scope)
   })
 }
 
@@ -411,6 +406,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     isAdmitted: (peer) => known.discovery.mayTalkTo(peer) ?? known.admission.isOpen,
     isNew: () => known.discovery.standing !== undefined,
     isWaiting: () => known.discovery.standing === "Waiting",
+    hasAgreed: (peer) => discovery.hasAgreed(peer),
     view: options.view,
     removedBy: () => known.removal.provedBy(),
     helloTo: helloTo(known),

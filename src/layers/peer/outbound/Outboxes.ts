@@ -54,6 +54,14 @@ const offer = (
     : Effect.void
 }
 
+/**
+ * Handles a message from the peer of `outbox`. A new peer sends no messages, so one that answered
+ * as new has begun the cluster since. A new server then asks it again (`ClusterChoice.ts`).
+ */
+const askAgainIfBegun = (state: TransportState, outbox: Outbox.Outbox): void => {
+  if (outbox.isOpen && state.hasAgreed(outbox.peer)) outbox.moved.openUnsafe()
+}
+
 export const make = (state: TransportState, scope: Scope.Scope) => {
   const outboxes = new Map<NodeId, Outbox.Outbox>()
   const end = (outbox: Outbox.Outbox) =>
@@ -121,7 +129,8 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
    * its call.
    */
   const onMessage = (peer: NodeId, url: string | undefined): Effect.Effect<void> | undefined => {
-    if (outboxes.has(peer)) return undefined
+    const outbox = outboxes.get(peer)
+    if (outbox !== undefined) return void askAgainIfBegun(state, outbox)
     if (state.addresses.of(peer) === undefined) state.addresses.report(peer, url)
     return state.isNew() ? Effect.asVoid(open(peer)) : undefined
   }

@@ -134,6 +134,11 @@ export class FeatureLevels {
     return new Map(this.#transport.supportedLevels()).set(this.#id, supportedBy(this.#machine))
   }
 
+  /** True if this server supports a level above 0, of its machine or of Titan. */
+  get hasLevels(): boolean {
+    return supportedBy(this.#machine) > 0 || this.#titanSupported > 0
+  }
+
   /**
    * Passes a new level on to the transport and, on a leader, raises the level when it can. Called
    * before the transport connects, and after each turn of the node's main loop. Throws if the level

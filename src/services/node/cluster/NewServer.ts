@@ -92,10 +92,8 @@ export const introduce = Effect.fnUntraced(function*(
   transport.useView(() => viewOf(current()))
   const state = current()
   const { latest } = state.configuration
-  const empty = state.log.lastIndex === 0 && !Configuration.isUnknown(latest)
-    ? { hasWaited: Configuration.isUnknown(first) }
-    : undefined
-  yield* transport.reconfigure(latest, NodeState.committedConfiguration(state).configuration, [], empty)
+  const isEmpty = state.log.lastIndex === 0 && !Configuration.isUnknown(latest)
+  yield* transport.reconfigure(latest, NodeState.committedConfiguration(state).configuration, [], isEmpty)
   if (transport.isNew()) offer({ _tag: "AwaitBeginning" })
   else if (state.log.lastIndex === 0 && !Configuration.isSame(latest, first)) {
     yield* storage.begin?.(latest) ?? Effect.void

@@ -11,20 +11,11 @@ const memberOf = (voters: ReadonlyArray<string>, isMember: boolean): Report => (
 })
 const waiting: Report = { standing: "Waiting" }
 
-/**
- * Returns the verdict of n2 after the others have answered: before and after the end of the grace
- * period.
- */
-const verdicts = (
-  voters: ReadonlyArray<string>,
-  answers: Readonly<Record<string, Report>>,
-  hasWaited = false
-): ReadonlyArray<string> => {
-  const choice = new ClusterChoice("n2", ofVoters(voters), hasWaited)
+/** Returns the verdict of n2 after the others have answered. */
+const verdict = (voters: ReadonlyArray<string>, answers: Readonly<Record<string, Report>>): string => {
+  const choice = new ClusterChoice("n2", ofVoters(voters))
   for (const [peer, report] of Object.entries(answers)) choice.record(peer, report)
-  const before = choice.verdict
-  choice.endGracePeriod()
-  return [before, choice.verdict]
+  return choice.verdict
 }
 
 const three = ["n1", "n2", "n3"]
@@ -33,46 +24,40 @@ const agrees = newWith(...three)
 
 describe("a new cluster", () => {
   it("begins once all voters of the list agree, whatever the order of their lists", () => {
-    assert.deepStrictEqual(verdicts(three, { n1: newWith("n3", "n1", "n2"), n3: agrees }), ["Begins", "Begins"])
+    assert.strictEqual(verdict(three, { n1: newWith("n3", "n1", "n2"), n3: agrees }), "Begins")
   })
 
-  it("begins without a silent voter only after the grace period, and never without a majority", () => {
-    assert.deepStrictEqual(verdicts(three, { n3: agrees }), ["Asking", "Begins"])
-    assert.deepStrictEqual(verdicts(three, {}), ["Asking", "Asking"])
-    assert.deepStrictEqual(verdicts(["n1", "n2"], {}), ["Asking", "Asking"])
+  it("does not begin while a voter is silent, even if a majority agrees", () => {
+    assert.strictEqual(verdict(three, { n3: agrees }), "Asking")
+    assert.strictEqual(verdict(three, {}), "Asking")
+    assert.strictEqual(verdict(["n1", "n2"], {}), "Asking")
   })
 
-  it("does not begin without a silent voter if this server has found an existing cluster before", () => {
-    assert.deepStrictEqual(verdicts(three, { n3: agrees }, true), ["Asking", "Asking"])
-    assert.deepStrictEqual(verdicts(three, { n1: agrees, n3: agrees }, true), ["Begins", "Begins"])
-  })
-
-  it("begins with the servers that have the same list if another server has a different one", () => {
+  it("does not begin while a voter has a different list", () => {
     const differs = newWith("n1", "n2")
-    assert.deepStrictEqual(verdicts(three, { n1: differs, n3: agrees }), ["Asking", "Begins"])
-    assert.deepStrictEqual(verdicts(["n1", "n2"], { n1: agrees }), ["Asking", "Asking"])
+    assert.strictEqual(verdict(three, { n1: differs, n3: agrees }), "Asking")
+    assert.strictEqual(verdict(["n1", "n2"], { n1: agrees }), "Asking")
   })
 
   it("accepts a late server immediately if exactly the listed voters have begun it", () => {
-    assert.deepStrictEqual(verdicts(three, { n1: memberOf(three, true) }), ["Begins", "Begins"])
+    assert.strictEqual(verdict(three, { n1: memberOf(three, true) }), "Begins")
   })
 })
 
 describe("a server that is not on the list", () => {
   it("can neither begin a cluster nor keep one from beginning", () => {
-    assert.deepStrictEqual(verdicts(three, { n4: agrees, n5: memberOf(three, true) }), ["Asking", "Asking"])
+    assert.strictEqual(verdict(three, { n4: agrees, n5: memberOf(three, true) }), "Asking")
     for (const n4 of [waiting, memberOf(["n4"], false)]) {
-      assert.deepStrictEqual(verdicts(three, { n4, n1: agrees, n3: agrees }), ["Begins", "Begins"])
+      assert.strictEqual(verdict(three, { n4, n1: agrees, n3: agrees }), "Begins")
     }
   })
 
   it("makes this server join for as long as it counts it as a member", () => {
-    const choice = new ClusterChoice("n2", ofVoters(three), false)
+    const choice = new ClusterChoice("n2", ofVoters(three))
     choice.record("n4", memberOf(["n4"], true))
     assert.strictEqual(choice.verdict, "Joins")
     choice.record("n4", memberOf(["n4"], false))
     choice.record("n3", agrees)
-    choice.endGracePeriod()
     assert.strictEqual(choice.verdict, "Asking")
     choice.record("n1", agrees)
     assert.strictEqual(choice.verdict, "Begins")
@@ -89,12 +74,12 @@ describe("an existing cluster", () => {
   for (const [how, list, voters] of grown) {
     it(`makes a new server wait whose list has grown ${how}, whatever other new servers answer`, () => {
       const others = Object.fromEntries(list.map((id) => [id, newWith(...list)]))
-      assert.deepStrictEqual(verdicts(list, { ...others, n1: memberOf(voters, false) }), ["Waits", "Waits"])
+      assert.strictEqual(verdict(list, { ...others, n1: memberOf(voters, false) }), "Waits")
     })
   }
 
   it("lets a server join that it has added; until the configuration is known, only its members are heard", () => {
-    const choice = new ClusterChoice("n2", ofVoters(three), false)
+    const choice = new ClusterChoice("n2", ofVoters(three))
     choice.record("n1", memberOf(["n1"], false))
     assert.deepStrictEqual([choice.verdict, choice.isCountedBy("n1")], ["Waits", false])
     choice.record("n1", memberOf(["n1"], true))
@@ -106,16 +91,13 @@ describe("an existing cluster", () => {
   })
 
   it("is assumed if another new server waits to be added to one", () => {
-    assert.deepStrictEqual(verdicts(five, { n1: newWith(...five), n3: newWith(...five), n4: waiting }), [
-      "Asking",
-      "Asking"
-    ])
+    assert.strictEqual(verdict(five, { n1: newWith(...five), n3: newWith(...five), n4: waiting }), "Asking")
   })
 
   it("is recognized by the answer of an older program, which only says whether this server is a member", () => {
-    assert.deepStrictEqual(verdicts(three, { n1: { isMember: false }, n3: agrees }), ["Waits", "Waits"])
-    assert.deepStrictEqual(verdicts(three, { n1: { isMember: true }, n3: agrees }), ["Begins", "Begins"])
-    const choice = new ClusterChoice("n2", ofVoters(three), false)
+    assert.strictEqual(verdict(three, { n1: { isMember: false }, n3: agrees }), "Waits")
+    assert.strictEqual(verdict(three, { n1: { isMember: true }, n3: agrees }), "Begins")
+    const choice = new ClusterChoice("n2", ofVoters(three))
     choice.record("n1", { isMember: false })
     choice.record("n1", { isMember: true })
     assert.strictEqual(choice.verdict, "Joins")
@@ -123,15 +105,14 @@ describe("an existing cluster", () => {
 
   it("with another id makes a new server wait; a new server with another id only does not agree", () => {
     const verdictAfter = (standing: "Member" | "New" | undefined) => {
-      const choice = new ClusterChoice("n2", ofVoters(three), false)
+      const choice = new ClusterChoice("n2", ofVoters(three))
       choice.record("n3", agrees)
       choice.recordOtherCluster("n1", standing === undefined ? {} : { standing })
-      choice.endGracePeriod()
       return choice.verdict
     }
     assert.deepStrictEqual(
       [verdictAfter("Member"), verdictAfter(undefined), verdictAfter("New")],
-      ["Waits", "Waits", "Begins"]
+      ["Waits", "Waits", "Asking"]
     )
   })
 })

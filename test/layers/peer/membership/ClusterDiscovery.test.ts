@@ -18,6 +18,7 @@ import * as TransportHttp from "../../../../src/layers/peer/TransportHttp.ts"
 import * as StorageMemory from "../../../../src/layers/storage/StorageMemory.ts"
 import * as RaftNode from "../../../../src/services/RaftNode.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import * as Readiness from "../../../../src/services/status/Readiness.ts"
 import { runHere } from "../../../cli/titan.ts"
 import { freePorts } from "../../../processes/LocalCluster.ts"
 import { type Line, serving, withLog } from "../../peerNode.ts"
@@ -50,9 +51,6 @@ const CounterOfLater = StateMachine.make({
 
 const settings = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1000, heartbeatIntervalMs: 100 }
 
-/** Longer than any test, so that no cluster begins without a silent voter. */
-const forever = 3_600_000
-
 interface Started {
   readonly node: RaftNode.Service
   readonly stop: Effect.Effect<void>
@@ -68,16 +66,16 @@ const machines = Effect.fnUntraced(function*(count: number) {
     function*(
       id: string,
       voters: ReadonlyArray<string>,
-      absentVoterMs = forever,
-      program: Layer.Layer<StateMachine.StateMachine> = Counter.layer
+      program: Layer.Layer<StateMachine.StateMachine> = Counter.layer,
+      addresses: ReadonlyMap<string, string> = urls
     ) {
       const scope = yield* Effect.flatMap(Effect.scope, (parent) => Scope.fork(parent))
       const disk = disks.get(id) ?? assert.fail(`there is no ${id}`)
-      const given = new Map([...urls].filter(([one]) => voters.includes(one)))
+      const given = new Map([...addresses].filter(([one]) => voters.includes(one)))
       const context = yield* Layer.build(
         RaftNode.layer({ configuration: ofVoters(voters), settings }).pipe(
           Layer.provide(program),
-          Layer.provideMerge(TransportHttp.layer({ id, urls: given, absentVoterMs, refusedRetryMs: 50 })),
+          Layer.provideMerge(TransportHttp.layer({ id, urls: given, refusedRetryMs: 50 })),
           Layer.provide(StorageMemory.layer({ disk }))
         )
       ).pipe(Scope.provide(scope))
@@ -161,23 +159,16 @@ describe("a list of voters that grows from one to three", () => {
       yield* Effect.raceFirst(leads(n2), leads(n3))
     }))
 
-  it.live("makes two clusters that refuse each other if the new servers began first, and no data is lost", () =>
+  it.live("makes two clusters that refuse each other if it omits the server with the data, and no data is lost", () =>
     withLog((lines) =>
       Effect.gen(function*() {
         const all = yield* machines(3)
         yield* withData(all)
-        const n2 = yield* all.start("n2", three, 1)
-        const n3 = yield* all.start("n3", three, 1)
+        const n2 = yield* all.start("n2", ["n2", "n3"])
+        const n3 = yield* all.start("n3", ["n2", "n3"])
         yield* Effect.raceFirst(leads(n2), leads(n3))
         const n1 = yield* all.start("n1", three)
         yield* leads(n1)
-        yield* haveSaid(
-          lines,
-          three,
-          /n. is not part of the cluster of n., although .* Decide which one to keep: stop the/
-        )
-        assert.strictEqual(yield* Counter.on(n1.node).read(), 42)
-        assert.strictEqual((yield* n1.node.status).isStopped, false)
         // Adding a server of the other cluster must not let that cluster's log replace this one's.
         const at1 = all.urls.get("n1") ?? ""
         const at2 = all.urls.get("n2") ?? ""
@@ -185,8 +176,9 @@ describe("a list of voters that grows from one to three", () => {
         assert.strictEqual(added.code, 1)
         assert.match(
           added.stderr,
-          /n2 was added and cannot join: it belongs to another cluster, counter, with the voters n1 n2 n3\. .* --join http/
+          /n2 was added and cannot join: it belongs to another cluster, counter, with the voters n2 n3\. .* --join http/
         )
+        yield* haveSaid(lines, ["n1"], /n. is not part of the cluster of n., although .* Decide which one to keep/)
         assert.strictEqual(yield* Counter.on(n1.node).propose(1), 43)
       })
     ))
@@ -236,15 +228,27 @@ describe("a new server whose list lacks the leader", () => {
 })
 
 describe("a new cluster", () => {
-  it.live("begins without one of three servers after the grace period, and accepts it later", () =>
+  it.live("names its absent voter, and begins once that has started", () =>
     Effect.gen(function*() {
       const { start } = yield* machines(3)
-      const n1 = yield* start("n1", three, 1)
-      const n2 = yield* start("n2", three, 1)
-      yield* Effect.raceFirst(leads(n1), leads(n2))
-      const n3 = yield* start("n3", three)
-      const { configuration } = yield* until(n3, ({ leaderId }) => leaderId !== undefined)
+      const n1 = yield* start("n1", three)
+      yield* start("n2", three)
+      const waiting = yield* until(n1, ({ peers }) => peers.some(({ problem }) => problem === undefined))
+      assert.match(Readiness.firstFailure(Readiness.ready(waiting)) ?? "", /needs every server .* waits for n3$/)
+      yield* start("n3", three)
+      const { configuration } = yield* until(n1, ({ leaderId }) => leaderId !== undefined)
       assert.deepStrictEqual(configuration.voters, three)
+    }))
+
+  it.live("includes a server that can't reach one of the voters, once another voter has begun", () =>
+    Effect.gen(function*() {
+      const { start, urls } = yield* machines(3)
+      const unused = `http://127.0.0.1:${yield* freePorts(1)}`
+      const n1 = yield* start("n1", three, Counter.layer, new Map(urls).set("n3", unused))
+      yield* start("n2", three)
+      yield* until(n1, ({ peers }) => peers.some(({ problem }) => problem === undefined))
+      yield* start("n3", three, Counter.layer, new Map(urls).set("n3", unused))
+      yield* until(n1, ({ leaderId }) => leaderId !== undefined)
     }))
 
   it.live("begins on the same disks after a mistake in the first list is corrected", () =>
@@ -261,25 +265,20 @@ describe("a new cluster", () => {
       })
     ))
 
-  for (const isLate of [false, true]) {
-    const when = isLate ? "that starts later" : "that starts with them"
-    it.live(`stops its servers rather than misread commands of a server with a later version ${when}`, () =>
-      Effect.gen(function*() {
-        const { start } = yield* machines(3)
-        const graceMs = isLate ? 1 : forever
-        const old = [yield* start("n1", three, graceMs), yield* start("n2", three, graceMs)]
-        if (isLate) yield* Effect.raceAll(old.map(leads))
-        const later = yield* start("n3", three, forever, CounterOfLater.layer)
-        const { leaderId } = yield* until(later, ({ leaderId }) => leaderId !== undefined)
-        const leader = old.find((_, i) => `n${i + 1}` === leaderId)
-        if (leader !== undefined) {
-          yield* leader.node.transferLeadership("n3").pipe(
-            Effect.retry({ while: (error) => error._tag === "ChangeRefused", schedule: Schedule.spaced(20) })
-          )
-        }
-        yield* leads(later)
-        yield* Effect.forkChild(CounterOfLater.on(later.node).propose({ factor: 2 }))
-        for (const one of old) yield* until(one, ({ isStopped }) => isStopped)
-      }))
-  }
+  it.live("stops its servers rather than misread commands of a server with a later version", () =>
+    Effect.gen(function*() {
+      const { start } = yield* machines(3)
+      const old = [yield* start("n1", three), yield* start("n2", three)]
+      const later = yield* start("n3", three, CounterOfLater.layer)
+      const { leaderId } = yield* until(later, ({ leaderId }) => leaderId !== undefined)
+      const leader = old.find((_, i) => `n${i + 1}` === leaderId)
+      if (leader !== undefined) {
+        yield* leader.node.transferLeadership("n3").pipe(
+          Effect.retry({ while: (error) => error._tag === "ChangeRefused", schedule: Schedule.spaced(20) })
+        )
+      }
+      yield* leads(later)
+      yield* Effect.forkChild(CounterOfLater.on(later.node).propose({ factor: 2 }))
+      for (const one of old) yield* until(one, ({ isStopped }) => isStopped)
+    }))
 })
