@@ -42,9 +42,11 @@ metadata:
 spec:
   serviceName: auction
   replicas: 3
-  # All at once: no server is ready before a majority runs. Updates still go one after the other.
+  # All at once: no server of a new cluster is ready before all three run, so OrderedReady would wait for ever.
+  # Updates still go one after the other.
   podManagementPolicy: Parallel
   # A ready server has caught up. Clients get this time to return to it before the next one is stopped.
+  # Older versions of Kubernetes ignore it with Parallel. That is safe, because they still wait for readiness.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: auction }
