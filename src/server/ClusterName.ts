@@ -3,6 +3,9 @@
  * `cluster` beside the log: JSON, `{"version":1,"name":"orders"}`. The log itself has only the
  * cluster id, which is a hash of both the name and the first list of servers. The file is missing
  * in directories that an older version of Titan wrote, and in restored or recovered directories.
+ *
+ * The optional field `foundId` is the id of an existing cluster that a new server has found among
+ * its peers, and joins at its next start (`start/ClusterLookup.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -16,26 +19,42 @@ const fileName = "cluster"
 /** The most bytes that are read from the file. With any valid name, the file is smaller. */
 const bytesMax = 64 << 10
 
-const Json = Schema.fromJsonString(Schema.Struct({ version: Schema.Literal(1), name: Schema.String }))
+const Content = Schema.Struct({
+  version: Schema.Literal(1),
+  name: Schema.String,
+  foundId: Schema.optional(Schema.String)
+})
+type Content = typeof Content.Type
+
+const Json = Schema.fromJsonString(Content)
 const encode = Schema.encodeSync(Json)
 const decode = Schema.decodeUnknownOption(Json)
 
 /**
- * Returns the name, or `undefined` if the file is missing or unreadable. The file only guards
- * against mistakes, so a damaged one is no error.
+ * Returns `undefined` if the file is missing or unreadable. The file only guards against mistakes,
+ * so a damaged one is no error.
  */
-export const read = Effect.fnUntraced(function*(directory: string): Effect.fn.Return<string | undefined, StorageError> {
-  const bytes = yield* WholeFile.read(directory, fileName, bytesMax)
-  if (bytes === undefined) return undefined
-  const found = decode(bytes.toString("utf8"))
-  return found._tag === "Some" ? found.value.name : undefined
-})
+const readContent = Effect.fnUntraced(
+  function*(directory: string): Effect.fn.Return<Content | undefined, StorageError> {
+    const bytes = yield* WholeFile.read(directory, fileName, bytesMax)
+    if (bytes === undefined) return undefined
+    const found = decode(bytes.toString("utf8"))
+    return found._tag === "Some" ? found.value : undefined
+  }
+)
 
-/** Returns once the name is durable. */
+export const read = (directory: string): Effect.Effect<string | undefined, StorageError> =>
+  Effect.map(readContent(directory), (content) => content?.name)
+
+export const readFoundId = (directory: string): Effect.Effect<string | undefined, StorageError> =>
+  Effect.map(readContent(directory), (content) => content?.foundId)
+
+/** Returns once the file is durable. */
 export const write = Effect.fnUntraced(
-  function*(directory: string, name: string): Effect.fn.Return<void, StorageError> {
-    if ((yield* read(directory)) === name) return
-    yield* WholeFile.write(directory, fileName, Buffer.from(encode({ version: 1, name })))
+  function*(directory: string, name: string, foundId?: string): Effect.fn.Return<void, StorageError> {
+    const stored = yield* readContent(directory)
+    if (stored?.name === name && stored.foundId === foundId) return
+    yield* WholeFile.write(directory, fileName, Buffer.from(encode({ version: 1, name, foundId })))
   }
 )
 

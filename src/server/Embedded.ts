@@ -36,6 +36,7 @@ import * as ServerTransport from "./ServerTransport.ts"
 import type { Cluster } from "./settings/ClusterSettings.ts"
 import { type Name, SettingNames } from "./settings/SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
+import * as ClusterLookup from "./start/ClusterLookup.ts"
 import * as DevelopmentAdvice from "./start/DevelopmentAdvice.ts"
 import { beforeStop, describeOtherCluster, type Failure, runUntilStopped, Server } from "./start/RunningServer.ts"
 import * as Startup from "./start/Startup.ts"
@@ -104,18 +105,25 @@ const client = (
     Layer.unwrap(Effect.map(ServerTransport.urlOf, (urlOf) => EmbeddedClient.layer(cluster, tls, urlOf, options)))
   )
 
-const otherCluster = (cluster: Cluster, found: OtherCluster): ServerError => {
-  const { id, urls } = cluster
+/** Stops a new server that has found an existing cluster, and prepares its next start to join. */
+const onOtherCluster = Effect.fnUntraced(function*(membership: ClusterLookup.Options<never>, found: OtherCluster) {
+  const { id, url, urls } = membership.cluster
+  const isAdopted = yield* ClusterLookup.adoptAtNextStart(membership, found.clusterId)
+  const withJoin = `start it with the option join: ["${
+    urls.get(found.member) ?? "URL"
+  }"], and with only its own URL in peers`
+  const toAdd = isAdopted
+    ? `to add it to that cluster, start it again, and run titan member add ${id} ${url}. Or ${withJoin}`
+    : `to add it to that cluster, empty its storage and its directory, and ${withJoin}`
   const advice = found.isMember
     ? `that cluster has a member ${id} already. ${wrongListAdvice(id)}; you need not empty its directory. ${
       lostDataAdvice(id)
     }`
-    : `to add it to that cluster, start it with the option join: ["${urls.get(found.member) ?? "URL"}"], and with ` +
-      `only its own URL in peers. If ${found.member} has only leftover data that you do not need, stop it, empty its ` +
-      "directory, and start all servers again"
-  const message = `${describeOtherCluster(cluster, found)}. ${id} takes no part: ${advice}`
-  return new ServerError({ reason: "OtherCluster", message })
-}
+    : `${toAdd}. If ${found.member} has only leftover data that you do not need, stop all servers, and start them ` +
+      "with empty directories"
+  const message = `${describeOtherCluster(membership.cluster, found)}. ${id} takes no part: ${advice}`
+  return yield* new ServerError({ reason: "OtherCluster", message })
+})
 
 /**
  * Provides `Server`, whose `running` fails when the server stops by itself. On shutdown, open
@@ -128,7 +136,7 @@ const watched = ({ composition: { cluster, security }, isNew, membership }: Star
       const stopped = yield* Deferred.make<never, Failure>()
       const untilStopped = Effect.flatMap(
         runUntilStopped(membership, isNew, security.follow),
-        (found) => Effect.fail(otherCluster(cluster, found))
+        (found) => onOtherCluster(membership, found)
       ).pipe(Effect.mapError((error) => DevelopmentAdvice.add(error, membership.directory)))
       yield* untilStopped.pipe(Deferred.into(stopped), Effect.forkScoped)
       yield* Effect.addFinalizer(() => Deferred.isDoneUnsafe(stopped) ? Effect.void : beforeStop(membership.directory))

@@ -12,7 +12,7 @@ import { SettingsError } from "../services/errors/RaftErrors.ts"
  * - `Directory`: the data directory belongs to another cluster, or has lost its data.
  * - `Join`: the cluster does not accept this server.
  * - `OtherCluster`: this server is new, but one of its peers already belongs to a cluster with
- *   another id.
+ *   another id. At its next start, the server waits to be added to that cluster.
  *
  * @category errors
  * @since 0.2.0

@@ -102,6 +102,16 @@ describe("mistakes of a first cluster", () => {
     { tags: "long/faults" }
   )
 
+  it.live("a server that has found a cluster with another id waits at its next start, and can be added", () =>
+    play(async ({ peers, start, url }) => {
+      await (await start(1, { peers: peers(1) })).put("a", "1")
+      assert.include(await stopped(start(2)), `start it again, and run titan member add n2 ${url(2)}`)
+      await start(2)
+      const add = ["member", "add", "n2", url(2), "--endpoint", url(1), "--timeout-ms", "30000"]
+      assert.include((await Effect.runPromise(runHere(add))).stdout, "n2 is a voter")
+      await replicated(url(2), "a")
+    }))
+
   it.live(
     "new servers begin their cluster once leftover data is deleted and a typo is corrected",
     () =>
@@ -109,7 +119,7 @@ describe("mistakes of a first cluster", () => {
         const leftover = await start(1, { peers: peers(1) })
         await leftover.put("old", "1")
         const withTypo = start(2, { peers: { ...peers(3), n3: url(4) } })
-        assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop it, empty its")
+        assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop all servers")
         await leftover.close()
         rmSync(disk(1), { recursive: true })
         const [n1] = await Promise.all([start(1), start(2), start(3)])

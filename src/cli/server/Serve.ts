@@ -9,7 +9,6 @@ import * as LogLevel from "../../layers/http/LogLevel.ts"
 import type { DiskRefused, OtherCluster } from "../../layers/peer/connections/PeerInbox.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
-import * as ClusterName from "../../server/ClusterName.ts"
 import { listenProblem } from "../../server/ports/Listener.ts"
 import * as Security from "../../server/security/Security.ts"
 import { invalid, type ServerError } from "../../server/ServerError.ts"
@@ -17,6 +16,7 @@ import * as ServerLayer from "../../server/ServerLayer.ts"
 import type { Cluster } from "../../server/settings/ClusterSettings.ts"
 import type { Values } from "../../server/settings/ServerSettings.ts"
 import * as SettingNames from "../../server/settings/SettingNames.ts"
+import * as ClusterLookup from "../../server/start/ClusterLookup.ts"
 import { beforeStop, describeOtherCluster, runUntilStopped } from "../../server/start/RunningServer.ts"
 import * as Startup from "../../server/start/Startup.ts"
 import * as Logging from "../../server/telemetry/Logging.ts"
@@ -136,18 +136,15 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
     yield* EffectiveSettings.log(cluster.id, Logging.resolveFormat(flags.logFormat))
     const { composition, isNew, membership } = yield* Startup.prepare(checked, Credentials.token(flags))
     const untilHalted = runUntilStopped(membership, isNew, composition.security.follow)
-    const run = (options: typeof composition, isToBeAdded: boolean) =>
+    const run = (options: typeof composition) =>
       (flags.stopWithParent ? Effect.raceFirst(untilHalted, parentGone) : untilHalted).pipe(
         Effect.onInterrupt(() => beforeStop(options.directory)),
-        Effect.provide(ServerLayer.layer({ ...options, isToBeAdded }), { local: true })
+        Effect.provide(ServerLayer.layer(options), { local: true })
       )
-    const found = yield* run(composition, false)
+    const found = yield* run(composition)
     if (found === undefined) return
     yield* reportWaiting(cluster, found)
-    // The server will join an existing cluster, so remove the stored name of the cluster that it
-    // was about to create.
-    yield* ClusterName.ifPossible(ClusterName.remove(composition.directory))
-    yield* run({ ...composition, clusterId: found.clusterId }, true)
+    yield* run({ ...composition, ...yield* ClusterLookup.adopt(composition.directory, found.clusterId) })
   })
   yield* served.pipe(
     Effect.provide(

@@ -14,6 +14,7 @@ import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as ClusterIdCorrection from "../../layers/storage/wal/ClusterIdCorrection.ts"
 import * as Recovery from "../../layers/storage/wal/Recovery.ts"
 import * as Segment from "../../layers/storage/wal/Segment.ts"
+import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { shellWord } from "../../services/text/Wording.ts"
@@ -157,11 +158,41 @@ const checkJoin = Effect.fnUntraced(function*<E>({ cluster, credentials, directo
 const reportNew = (id: NodeId, directory: string) =>
   Effect.annotateLogs(Effect.logInfo(`${resolve(directory)} has no data yet: this is a new server`), { node: id })
 
+/** The cluster with which a server starts. */
+export interface Found {
+  readonly clusterId: string
+  /** True if the server has no data yet. */
+  readonly isNew: boolean
+  /** True if the server waits until that cluster adds it, although its options list peers. */
+  readonly isToBeAdded?: boolean
+}
+
+/**
+ * Lets a new server give up the cluster that its options describe, for the existing one that it has
+ * found among its peers. The ids differ if that cluster was restored, or began with other servers.
+ * Removes the stored name, which belongs to the cluster that the server was about to create.
+ */
+export const adopt = (directory: string, clusterId: string): Effect.Effect<Found, StorageError> =>
+  Effect.as(ClusterName.ifPossible(ClusterName.remove(directory)), { clusterId, isNew: true, isToBeAdded: true })
+
+/**
+ * Makes the next start adopt the cluster `clusterId`. A server in a program can't do that at once,
+ * because the program already uses its node. Returns false for a storage that keeps its own cluster
+ * id.
+ */
+export const adoptAtNextStart = Effect.fnUntraced(function*<E>({ directory, name }: Options<E>, clusterId: string) {
+  if ((yield* ServerStorage.readMark(directory)) !== undefined) return false
+  yield* ClusterName.write(directory, name, clusterId)
+  return true
+})
+
 /**
  * Returns the id of the server's cluster: from its data directory, or else from its options, or
  * from the cluster that it joins.
  */
-export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>) {
+export const findClusterId = Effect.fnUntraced(function*<E>(
+  options: Options<E>
+): Effect.fn.Return<Found, StorageError | SettingsError | ServerError | E> {
   const { cluster: { begins, id }, directory, givenName } = options
   const interrupted = yield* LostQuorum.findInterrupted(directory)
   if (interrupted !== undefined) return yield* interruptedRecovery(directory, interrupted)
@@ -177,7 +208,12 @@ export const findClusterId = Effect.fnUntraced(function*<E>(options: Options<E>)
     return { clusterId: identity.clusterId, isNew: false }
   }
   const report = identity === undefined ? reportNew(id, directory) : Effect.void
-  if (begins._tag === "Bootstrap") return yield* Effect.as(report, { clusterId: begins.clusterId, isNew: true })
+  if (begins._tag === "Bootstrap") {
+    // If the operator has corrected the options since the last start, they count instead.
+    const foundId = identity?.clusterId === begins.clusterId ? yield* ClusterName.readFoundId(directory) : undefined
+    if (foundId !== undefined) return yield* adopt(directory, foundId)
+    return yield* Effect.as(report, { clusterId: begins.clusterId, isNew: true })
+  }
   const { clusterId, members } = yield* Join.ask(yield* joinRequest(options, begins))
   if (identity?.clusterId === clusterId) return { clusterId, isNew: false }
   if (members.some((member) => member.id === id && member.role === "voter")) return yield* lostDisk(id, directory)

@@ -25,6 +25,8 @@ import { checkNumbers, type Description } from "../settings/NumberChecks.ts"
 import { type Complete, complete } from "../settings/ServerSettings.ts"
 import { SettingNames } from "../settings/SettingNames.ts"
 import * as ClusterLookup from "./ClusterLookup.ts"
+import * as DevelopmentAdvice from "./DevelopmentAdvice.ts"
+import * as EarlierCluster from "./EarlierCluster.ts"
 import { awaitPredecessor } from "./Takeover.ts"
 
 export { checkNumbers, type Description } from "../settings/NumberChecks.ts"
@@ -117,13 +119,18 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
   }
   if (!isDirectoryGiven) yield* checkDefaultDirectory(directory)
   yield* awaitPredecessor(directory, cluster)
-  const { clusterId, isNew } = yield* ClusterLookup.findClusterId(membership)
+  const { clusterId, isNew, isToBeAdded = false } = yield* ClusterLookup.findClusterId(membership)
+  const mayBegin = isNew && !isToBeAdded && cluster.begins._tag === "Bootstrap"
+  // A developer starts from scratch with the same archive again and again.
+  const asksArchive = mayBegin && archive !== undefined && !DevelopmentAdvice.isOwnData(directory)
   for (const kept of [backups?.directory, archive?.directory]) {
     if (kept !== undefined) yield* DisposableFolders.warn(kept)
   }
   const composition = {
     cluster,
     clusterId,
+    isToBeAdded,
+    foundingRefusal: asksArchive ? yield* EarlierCluster.find(archive, clusterId) : undefined,
     directory,
     backups,
     archive: archive && { ...archive, origin: yield* Origin.read(directory) },

@@ -126,7 +126,7 @@ export class ClusterChoice {
       [this.#id, ...this.#withAnswer("Agrees"), ...this.#withAnswer("HasBegun")].map((id) => [id, true])
     )
     if (tally(this.list, consents) !== "won") return "Asking"
-    return !this.#isFirst() || this.missing().length === 0 ? "Begins" : "Asking"
+    return !this.isFirst() || this.missing().length === 0 ? "Begins" : "Asking"
   }
 
   /**
@@ -151,7 +151,7 @@ export class ClusterChoice {
    * Returns true if no other voter is known to have begun this cluster. Learners do not count,
    * because they act as members without first asking the other servers.
    */
-  #isFirst(): boolean {
+  isFirst(): boolean {
     return !this.#withAnswer("HasBegun").some((id) => this.list.voters.includes(id))
   }
 }

@@ -3,6 +3,7 @@
  * logs which voters are missing, and tells the node which configuration to begin with.
  * `ClusterChoice.ts` has the rules that turn the answers into a decision.
  */
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -12,8 +13,17 @@ import type { OtherCluster } from "../connections/PeerInbox.ts"
 import type { MemberState, Refused, Welcome } from "../connections/PeerRpc.ts"
 import { ClusterChoice, type Verdict } from "./ClusterChoice.ts"
 
+/**
+ * The reason why this server must not begin a new cluster, if its program knows one. The server may
+ * still take part in a cluster that exists.
+ */
+export const FoundingRefusal = Context.Reference<string | undefined>("titan/layers/peer/FoundingRefusal", {
+  defaultValue: () => undefined
+})
+
 interface Options {
   readonly id: NodeId
+  readonly foundingRefusal: string | undefined
   readonly onBeginning: (configuration: Configuration.Configuration) => void
 }
 
@@ -109,6 +119,11 @@ export class ClusterDiscovery {
     return verdict === "Begins"
   }
 
+  /** Returns the `FoundingRefusal`, if the answers so far would make this server begin a cluster. */
+  get refusal(): string | undefined {
+    return this.#choice?.verdict === "Begins" && this.#choice.isFirst() ? this.#options.foundingRefusal : undefined
+  }
+
   /**
    * Begins the cluster, or takes part in an existing one with exactly the listed voters. Returns
    * false if the answers so far don't allow that.
@@ -116,7 +131,7 @@ export class ClusterDiscovery {
   begin(): boolean {
     const choice = this.#choice
     if (choice === undefined) return true
-    if (choice.verdict !== "Begins") return false
+    if (choice.verdict !== "Begins" || this.refusal !== undefined) return false
     this.#choice = undefined
     this.#options.onBeginning(choice.list)
     return true

@@ -18,7 +18,7 @@ import { DiskRefused, type OtherCluster, PeerInbox } from "../connections/PeerIn
 import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
-import { ClusterDiscovery } from "./ClusterDiscovery.ts"
+import { ClusterDiscovery, FoundingRefusal } from "./ClusterDiscovery.ts"
 import { type Report, reportIn, sinceOf } from "./DiskReports.ts"
 import * as DuplicateId from "./DuplicateId.ts"
 import { withFailureLog } from "./FailedWrites.ts"
@@ -105,6 +105,7 @@ interface Options {
 
 interface Known extends Options {
   readonly identity: Identity
+  readonly foundingRefusal: string | undefined
   readonly addresses: Addresses
   readonly levels: PeerLevels
   readonly disks: PeerDisks
@@ -142,6 +143,8 @@ const decide = (known: Known): Effect.Effect<unknown> =>
   Effect.suspend(() => {
     const mayBegin = known.discovery.decide()
     known.ownDisk.reconsider()
+    const { refusal } = known.discovery
+    if (refusal !== undefined) known.ownDisk.stop(new DiskRefused({ message: refusal }))
     return mayBegin && known.admission.isDue((one) => known.addresses.of(one) !== undefined)
       ? admit(known)
       : Effect.void
@@ -339,8 +342,11 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
     }
     hasBegun = true
     admission.begin(next, isEmpty)
-    if (admission.isOpen) return yield* Effect.asVoid(admit(known))
-    if (isEmpty) yield* Effect.forkIn(discovery.start(next), known.scope)
+    // A sole voter has no peer to ask, so it searches only to be refused before it elects itself.
+    const searches = isEmpty && (!admission.isOpen || known.foundingRefusal !== undefined)
+    if (!searches) return admission.isOpen ? yield* Effect.asVoid(admit(known)) : undefined
+    yield* Effect.forkIn(discovery.start(next), known.scope)
+    yield* decide(known)
   })
 }
 
@@ -369,7 +375,8 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const { id, urls } = options
   const addresses = new Addresses(id, urls)
   const levels = new PeerLevels()
-  const discovery = new ClusterDiscovery(options)
+  const foundingRefusal = yield* FoundingRefusal
+  const discovery = new ClusterDiscovery({ ...options, foundingRefusal })
   const isMember = (one: NodeId): boolean => addresses.isMember(one)
   const isNew = (): boolean => discovery.standing === "New"
   const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), isMember, isNew)
@@ -386,6 +393,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     ...options,
     reportedDisks: () => [...disks.known].filter(([one]) => isMember(one) && !disks.isTentative(one)),
     identity: storage.identity,
+    foundingRefusal,
     addresses,
     levels,
     disks,

@@ -1,0 +1,38 @@
+/**
+ * Looks in the archive for an earlier cluster with the id that a new server derives from its
+ * settings. The servers of its list can't show that cluster if all of them have lost their data, or
+ * were replaced by others. They would then begin an empty cluster at the addresses of the first.
+ */
+import * as Effect from "effect/Effect"
+import { Archive } from "../../features/archive/Archive.ts"
+import type * as ServerArchive from "../background/ServerArchive.ts"
+import { SettingNames } from "../settings/SettingNames.ts"
+
+/** An unreachable archive must not prevent a start, so the search ends after this long. */
+const searchMsMax = 10_000
+
+/**
+ * Returns the reason why this server must not begin the cluster `clusterId`, if the archive has a
+ * history of that cluster. The server may still join an existing cluster.
+ */
+export const find = Effect.fnUntraced(
+  function*({ layer }: ServerArchive.Options, clusterId: string) {
+    const name = yield* SettingNames
+    const { folders, location } = yield* Effect.provide(
+      Effect.flatMap(Archive, ({ folders, location }) => Effect.map(folders, (folders) => ({ folders, location }))),
+      layer,
+      { local: true }
+    )
+    const history = folders.find((folder) => folder.startsWith(clusterId))
+    if (history === undefined) return undefined
+    return `no server in ${name("peers")} has data, but the archive has the history ${location}/${history} of a ` +
+      "cluster that began with the same servers. So this server does not begin an empty one. " +
+      `If the data is in another directory, correct ${name("directory")}. ` +
+      `If that cluster runs on other servers, start this one with ${name("join")} and only its own URL in ${
+        name("peers")
+      }. If its data is lost, restore it with titan snapshot restore. ` +
+      `To begin without that data, give all servers another ${name("cluster")} or ${name("archive")}`
+  },
+  Effect.timeout(searchMsMax),
+  Effect.orElseSucceed(() => undefined)
+)

@@ -1,0 +1,63 @@
+/** @module-tag slow */
+import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { join } from "node:path"
+import { Archive } from "../../../src/features/archive/Archive.ts"
+import * as ArchiveMemory from "../../../src/features/archive/places/ArchiveMemory.ts"
+import { KeyValueClient } from "../../../src/layers/kv/KeyValueClient.ts"
+import * as Server from "../../../src/server/Server.ts"
+import { directory, runHere } from "../../cli/titan.ts"
+import { quietly } from "../../layers/storageDirectory.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
+
+const put = (server: Context.Context<KeyValueClient>) => Context.get(server, KeyValueClient).put("a", "1")
+
+/** Runs a cluster of `size` servers until it has archived a write, and stops it. */
+const archived = Effect.fnUntraced(function*(size: number) {
+  const root = yield* directory
+  const port = yield* freePorts(size)
+  const ids = Array.from({ length: size }, (_, i) => `n${i + 1}`)
+  const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${port + i}`]))
+  const memory = ArchiveMemory.make()
+  const common = { peers, archive: Layer.succeed(Archive, memory), client: { deadlineMs: 30_000 } }
+  const start = (id: string, disk: string, cluster = "titan") =>
+    Layer.build(Server.layer({ ...common, id, cluster, directory: join(root, disk, id) }))
+  yield* Effect.scoped(Effect.gen(function*() {
+    for (const server of yield* Effect.forEach(ids, (id) => start(id, "first"))) yield* put(server)
+    yield* Effect.repeat(Effect.delay(memory.folders, 20), { until: (folders) => folders.length > 0 })
+  }))
+  return { ids, peers, start }
+})
+
+describe("empty servers whose archive has the history of their cluster", () => {
+  it.live.each([1, 3])("refuse at every start to begin a cluster of %i", (size) =>
+    Effect.gen(function*() {
+      const { ids, start } = yield* archived(size)
+      const stopped = Effect.scoped(Effect.gen(function*() {
+        const servers = yield* Effect.forEach(ids, (id) => start(id, "empty"))
+        return yield* Effect.forEach(servers, (server) => Effect.flip(Context.get(server, Server.Server).running))
+      }))
+      for (const { message } of [...yield* stopped, ...yield* stopped]) {
+        assert.match(message, /has the history memory\/\w+.* titan snapshot restore/)
+      }
+    }).pipe(quietly))
+
+  it.live("begin a cluster that has another name", () =>
+    Effect.gen(function*() {
+      const { start } = yield* archived(1)
+      assert.isAbove((yield* put(yield* start("n1", "empty", "second"))).revision, 0)
+    }).pipe(quietly))
+
+  it.live("can be added to that cluster while it runs", () =>
+    Effect.gen(function*() {
+      const { peers: { n1 = "", n3 = "" }, start } = yield* archived(3)
+      yield* Effect.forEach(["n1", "n2"], (id) => start(id, "first"))
+      const member = (...args: ReadonlyArray<string>) =>
+        runHere(["member", ...args, "--endpoint", n1, "--timeout-ms", "30000"])
+      assert.strictEqual((yield* member("remove", "n3")).code, 0)
+      yield* start("n3", "empty")
+      assert.include((yield* member("add", "n3", n3)).stdout, "n3 is a voter")
+    }).pipe(quietly))
+})
