@@ -119,7 +119,7 @@ export class ClusterDiscovery {
     return verdict === "Begins"
   }
 
-  /** Returns the `FoundingRefusal`, if the answers so far would make this server begin a cluster. */
+  /** Returns the `FoundingRefusal`, if the answers would make this server begin a cluster. */
   get refusal(): string | undefined {
     return this.#choice?.verdict === "Begins" && this.#choice.isFirst() ? this.#options.foundingRefusal : undefined
   }

@@ -8,7 +8,7 @@
 import * as Levels from "../../../domain/Levels.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { NodePart } from "../NodePart.ts"
+import type { Status } from "../../status/NodeStatus.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 
 /**
@@ -20,7 +20,7 @@ const isUnused = ({ log, numbering }: NodeState): boolean =>
 
 export const make = (
   { levels, state }: { readonly levels: FeatureLevels; readonly state: () => NodeState }
-): NodePart => {
+): { readonly report: (state: NodeState) => Pick<Status, "isFounding"> } => {
   const wasUnused = isUnused(state())
   return {
     report: (current) => {
