@@ -280,14 +280,15 @@ export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
  * **Example** (Sharing a port with the program's own routes)
  *
  * With Express, use `app.use(titan.handler)` before other middleware. With other frameworks, pass
- * their server to `titan.attach`.
+ * their server to `titan.attach`. A shared port needs `tokens`, because visitors reach Titan's
+ * paths there without your login. Several servers that share their ports also need `tls`.
  *
  * ```ts no-run
  * import { createServer } from "node:http"
  * import { serve } from "titan-raft/promise"
  *
  * const peers = { web1: "http://127.0.0.1:3000" }
- * const titan = await serve({ id: "web1", peers, directory: "data", listen: false })
+ * const titan = await serve({ id: "web1", peers, directory: "data", listen: false, tokens: "tokens" })
  *
  * const server = createServer((request, response) =>
  *   titan.handler(request, response, async () => {

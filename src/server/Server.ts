@@ -35,7 +35,10 @@ export { type Failure, running, Server } from "./start/RunningServer.ts"
  * @since 0.2.0
  */
 export interface WithRoutes<E, R> {
-  /** HTTP routes on the port of the server, from `HttpRouter` or `HttpApiBuilder`. */
+  /**
+   * HTTP routes on the port of the server, from `HttpRouter` or `HttpApiBuilder`. Outside of
+   * `titan dev`, they need `tokens`, and in a cluster of several servers also `tls`.
+   */
   readonly routes?: Layer.Layer<never, E, R> | undefined
 }
 
@@ -175,8 +178,9 @@ const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(optio
  *
  * A server that has stopped does not end your program. Race the program against `running`.
  *
- * Clients need no token, and the servers no TLS, unless you give `tokens` and `tls`. Neither these
- * tokens nor Titan's other checks apply to your own `routes`; only the limit on connections does.
+ * An address beyond loopback needs `tokens` and `tls`. Outside of `titan dev`, `routes` need
+ * `tokens` even on loopback, and in a cluster of several servers also `tls`. Neither these tokens
+ * nor Titan's other checks apply to your own `routes`; only the limit on connections does.
  * All paths below `/v1`, and `/raft`, `/rpc`, `/livez`, `/readyz`, `/metrics` and `/openapi.json`
  * belong to Titan. The dashboard is at `/ui`, except where your own routes answer.
  *
@@ -287,6 +291,7 @@ export const layerConfig: {
  *   id: "n1",
  *   peers: { n1: "http://127.0.0.1:7101" },
  *   directory: "data/n1",
+ *   tokens: "tokens", // from titan token new, so that visitors can't call Titan
  *   routes: HttpRouter.add("GET", "/hello", HttpServerResponse.text("hello"))
  * }))
  * ```
