@@ -252,7 +252,8 @@ export const layer: {
  * import { Effect } from "effect"
  * import { Server } from "titan-raft"
  *
- * // TITAN_ID=n1 TITAN_PEERS=n1=http://10.0.0.1:7101,n2=http://10.0.0.2:7101,n3=http://10.0.0.3:7101 node server.ts
+ * // export TITAN_PEERS=n1=http://10.0.0.1:7101,n2=http://10.0.0.2:7101,n3=http://10.0.0.3:7101
+ * // TITAN_ID=n1 TITAN_DATA_DIR=/var/lib/app node server.ts
  * NodeRuntime.runMain(Effect.provide(Server.running, Server.layerConfig()))
  * ```
  *
