@@ -13,6 +13,7 @@ import { LogProgress } from "../status/LogProgress.ts"
 import { ChecksumKeeper } from "./checksums/ChecksumKeeper.ts"
 import * as AddressChanges from "./cluster/AddressChanges.ts"
 import { FeatureLevels } from "./cluster/FeatureLevels.ts"
+import { FollowerTroubles } from "./cluster/FollowerTroubles.ts"
 import * as Founding from "./cluster/Founding.ts"
 import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
@@ -256,6 +257,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.newServer,
     WaitingJoins.make(parts, parts.compactor),
     Refusals.make(parts),
+    new FollowerTroubles(parts),
     AddressChanges.make(parts),
     new ReplacementReports(parts),
     refusingNewCluster(parts.machine),
