@@ -92,6 +92,8 @@ const contactOf = ({ addresses, contacts, processes, reportedDisks }: TransportS
   ...processes.recentCopy(peer)
 })
 
+type Reconfigure = Transport["Service"]["reconfigure"]
+
 type CallingBack = Pick<ReturnType<typeof Outboxes.make>, "onCall" | "onMessage">
 
 const inboxOf = (state: TransportState, { onCall, onMessage }: CallingBack): PeerInbox["Service"] => ({
@@ -153,18 +155,16 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     state,
     scope
   )
-  const reconfigure: Transport["Service"]["reconfigure"] = Effect.fnUntraced(
-    function*(next, committed, stayed, isEmpty) {
-      yield* state.reconfigure(next, committed ?? next, stayed, isEmpty)
-      onAddresses()
-      // Call the peers that have refused this server again, because they may accept it under the new
-      // membership.
-      for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
-      // Call every member now, even if there is nothing to send, so that the servers learn the ids of
-      // each other's disks. Otherwise they could not notice later that a server has lost its disk.
-      yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
-    }
-  )
+  const reconfigure: Reconfigure = Effect.fnUntraced(function*(next, committed, stayed, isEmpty) {
+    yield* state.reconfigure(next, committed ?? next, stayed, isEmpty)
+    onAddresses()
+    // Call the peers that have refused this server again, because they may accept it under the new
+    // membership.
+    for (const peer of state.refusedBy) outboxes.get(peer)?.retryNow.openUnsafe()
+    // Call every member now, even if there is nothing to send, so that the servers learn the ids of
+    // each other's disks. Otherwise they could not notice later that a server has lost its disk.
+    yield* Effect.forEach(state.addresses.peers(), open, { discard: true })
+  })
   const configure = (settings: Settings): void => {
     state.settings = settings
     state.limits = { ...limitsFor(settings), ...options }
