@@ -1,4 +1,5 @@
 /** Scenarios of SQL databases. */
+import { AsyncLocalStorage } from "node:async_hooks"
 import { Txn } from "../../src/promise.ts"
 import { around, mib, outcome, type Scenario, take, text, times } from "./scenario.ts"
 
@@ -47,10 +48,11 @@ export const databases: ReadonlyArray<Scenario> = [
     setup: "a short time for statements",
     run: async (titan) => {
       const shop = titan.database("shop")
+      const elsewhere = AsyncLocalStorage.snapshot()
       const tx = await shop.begin()
       await tx.get("select count(*) from notes")
       await tx.run("insert into notes (body) values ('idle')")
-      await shop.run("insert into notes (body) values ('overtakes')")
+      await elsewhere(() => shop.run("insert into notes (body) values ('overtakes')"))
       // Later scenarios share this table.
       return [await outcome(tx.commit()), await shop.all("delete from notes returning body")]
     },

@@ -1,5 +1,6 @@
 /** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3. */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Access from "../../src/features/sql/client/Access.ts"
 import { conflict, fromFailure } from "../../src/features/sql/client/DatabaseError.ts"
 import { toResult, toStatement } from "../../src/features/sql/client/Statements.ts"
@@ -89,7 +90,8 @@ export const perform = Effect.fnUntraced(function*(clients: Clients, write: Writ
   const { coverage, shop, store } = clients
   if (write.kind === "transaction") return yield* inFunction(clients, (own, tx) => runProgram(own, write, tx))
   if (write.kind === "begun" || write.kind === "dropped" || write.kind === "rolledBack") {
-    const tx = yield* shop.begin
+    // A fiber that has dropped a transaction can't write, so another fiber begins that one.
+    const tx = yield* write.kind === "dropped" ? Effect.flatMap(Effect.forkChild(shop.begin), Fiber.join) : shop.begin
     const row = yield* Effect.onError(runProgram(clients, write, tx), () => tx.rollback)
     if (write.kind === "begun") return yield* Effect.as(tx.commit, row)
     if (write.kind === "dropped") coverage.dropped++

@@ -2,6 +2,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
+import { Enclosing } from "../../features/sql/client/Nesting.ts"
 import { beginAs } from "../../features/sql/client/Transactions.ts"
 import * as Sql from "../../features/sql/Database.ts"
 import { nameProblem } from "../../features/sql/model/Limits.ts"
@@ -16,7 +17,6 @@ import { forCaller, fromProgram } from "../Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
 import { type BeginOptions, encloseKey, enterKey, modeKey } from "./DriverHooks.ts"
 import * as NestedCalls from "./NestedCalls.ts"
-import * as OutsideWrites from "./OutsideWrites.ts"
 
 /**
  * A row whose type the program has not named.
@@ -101,7 +101,8 @@ export interface Database extends Statements<Reading & Abortable> {
   readonly migrate: (script: string, options?: Abortable) => Promise<void>
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
-   * again, so it must have no other effects. If it throws, nothing is changed.
+   * again, so it must have no other effects. A write to this database without `tx` is refused. If
+   * `body` throws, nothing is changed.
    *
    * Await each call of `tx`, because a failed call that nothing awaits fails the transaction.
    */
@@ -111,7 +112,7 @@ export interface Database extends Statements<Reading & Abortable> {
    * `deferred`, it reads a snapshot, and takes the lock at its first write. Disposal rolls back.
    *
    * Don't await another write to this database while the transaction is open, because that write
-   * would wait for the transaction's lock.
+   * needs the transaction's lock. It is refused once the transaction has been idle for 3 seconds.
    *
    * With `deferred`, SQLite decides which statement counts as the first write. `explain`,
    * savepoints, pragmas that store nothing, and statements that don't compile take no lock. A
@@ -133,11 +134,9 @@ type Run = Promises["run"]
 
 const statementsOf = <O extends Abortable, P>(
   run: Run,
-  on: Effect.Effect<Sql.Statements<P>>,
-  onCall?: (sql: string) => void
+  on: Effect.Effect<Sql.Statements<P>>
 ): Statements<O> => {
   const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) => {
-    onCall?.(sql)
     const provide = NestedCalls.capture()
     return run(
       (_, others) =>
@@ -224,12 +223,13 @@ const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, 
 }
 
 const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx: Sql.Transaction) =>
-  fromProgram(async () => {
-    const [transaction, settled] = transactionOf(run, tx)
-    const result = await body(transaction)
-    await settled()
-    return result
-  })
+  Effect.flatMap(Enclosing, (outers) =>
+    fromProgram(async () => {
+      const [transaction, settled] = transactionOf(run, tx)
+      const result = await NestedCalls.within(outers, async () => await body(transaction))
+      await settled()
+      return result
+    }))
 
 const checkBegin = checkOf<{ readonly deferred?: unknown }>({ deferred: { type: "flag" } }, "begin")
 
@@ -246,29 +246,26 @@ export const make =
     )
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
     const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
-      OutsideWrites.note(name)
       const used = NestedCalls.capture()(Effect.flatMap(database, use))
       return run(onlySignal(() => used, `this method of the database "${name}"`), options)
     }
     return {
       name,
-      ...statementsOf<Reading & Abortable, Reading>(run, database, (sql) => OutsideWrites.note(name, sql)),
+      ...statementsOf<Reading & Abortable, Reading>(run, database),
       batch: (statements, options) => using((on) => on.batch(statements), options),
       migrate: (script, options) => using((on) => on.migrate(script), options),
       transaction: (body, options) => {
         const problem = typeof body === "function" ? undefined : "transaction takes a function; batch takes a list"
-        const guarded = running(run, OutsideWrites.guard(name, body))
-        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(guarded)), options)
+        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(running(run, body))), options)
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
       begin: async (options?: BeginOptions & Abortable) => {
-        OutsideWrites.note(name)
         const mode = options?.[modeKey] ?? (options?.deferred === true ? "Snapshot" : "Locked")
         const begun = NestedCalls.capture()(Effect.flatMap(database, (on) => beginAs(on, mode)))
-        const entered = options?.[enterKey] === true ? NestedCalls.enter() : undefined
+        const entered = NestedCalls.enter(options?.[enterKey] === true ? "Once" : "Open")
         const tx = await run((_, others) => Effect.andThen(refuseIf(checkBegin(others ?? {})), begun), options)
-        entered?.(tx)
+        entered(tx)
         const [transaction, settled] = transactionOf(run, tx)
         const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
         // If one of the transaction's calls has failed, roll back before `commit` rejects, because

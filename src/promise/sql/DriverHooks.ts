@@ -14,8 +14,8 @@ export const enterKey: unique symbol = Symbol.for("titan-raft/sql/enter")
 export interface BeginOptions {
   /**
    * For drivers that can't pass the transaction's callback to Titan. The rest of the async function
-   * that calls `begin` then counts as running inside the transaction, so that nested calls don't
-   * wait for its lock (`NestedCalls.ts`).
+   * that calls `begin` then counts as that callback, so that a nested transaction begins without
+   * the lock (`NestedCalls.ts`).
    */
   readonly [enterKey]?: boolean
   readonly deferred?: boolean | undefined

@@ -13,15 +13,18 @@ const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 export const enclose = (tx: OpenTransaction) => async <A>(body: () => Promise<A>): Promise<A> =>
   enclosing.run(Nesting.inside(enclosing.getStore() ?? [], tx), body)
 
+/** Runs a callback, and marks all code in it as being inside `outers`. */
+export const within = <A>(outers: ReadonlyArray<Nesting.Outer>, body: () => A): A => enclosing.run(outers, body)
+
 /**
- * Marks the rest of the calling async function as being inside a transaction. It serves drivers
- * such as Kysely's, which begin a transaction without getting its callback. Returns a function
- * that takes the transaction once it has begun.
+ * Marks the rest of the calling async function as being inside a transaction that has no callback,
+ * or whose callback Titan doesn't get. Returns a function that takes the transaction once it has
+ * begun.
  */
-export const enter = (): (tx: OpenTransaction) => void => {
-  const outers = (enclosing.getStore() ?? []).filter(({ state }) => state() !== "Over")
+export const enter = (kind: Nesting.Outer["kind"]): (tx: OpenTransaction) => void => {
+  const outers = (enclosing.getStore() ?? []).filter(Nesting.isOpen)
   enclosing.enterWith(outers)
-  return (tx) => void outers.push(...Nesting.inside([], tx))
+  return (tx) => void outers.push(...Nesting.inside([], tx, kind))
 }
 
 /**

@@ -2,7 +2,9 @@
 import { it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
+import { Enclosing } from "../../../src/features/sql/client/Nesting.ts"
 import * as Database from "../../../src/features/sql/Database.ts"
 import * as Client from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
@@ -42,5 +44,9 @@ export const timeOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<n
     Clock.currentTimeMillis,
     (fromMs) => Effect.andThen(effect, Effect.map(Clock.currentTimeMillis, (toMs) => toMs - fromMs))
   )
+
+/** Runs an effect as unrelated code would, outside of the caller's transactions. */
+export const elsewhere = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.flatMap(Effect.forkChild(Effect.provideService(effect, Enclosing, []), { startImmediately: true }), Fiber.join)
 
 export const upTo = (count: number): Array<number> => Array.from({ length: count }, (_, i) => i + 1)

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { CamelCasePlugin, type Generated, Kysely, sql } from "kysely"
 import { type Migration, Migrator } from "kysely/migration"
+import { AsyncLocalStorage } from "node:async_hooks"
 import { TitanDialect, transaction, transactionOf } from "../../../src/promise/sql/Kysely.ts"
 import { elsewhere, failure, payloadsOf, shopServer } from "../../features/sql/drivers/shopServer.ts"
 
@@ -106,11 +107,12 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
   it("runs the function of transaction again after a conflict, and adds only the last job", async () => {
     const db = open()
     const ids = [] as Array<string>
+    const elsewhere = AsyncLocalStorage.snapshot()
     const seen = await transaction(db, async (trx, tx) => {
       const before = await left(trx)
       ids.push((await tx.add(server.titan.queue("again"), before)).id)
       await trx.updateTable("stock").set({ left: before - 1 }).execute()
-      if (ids.length === 1) await db.updateTable("stock").set({ left: 9 }).execute()
+      if (ids.length === 1) await elsewhere(() => db.updateTable("stock").set({ left: 9 }).execute())
       return before
     })
     assert.deepEqual([seen, await left(db), ids.length], [9, 8, 2])

@@ -14,6 +14,8 @@ const state = { changes: 2, lastInsertRowid: -(2n ** 63n), hasForeignKeys: false
 /** A transaction without statements needs no cluster. */
 const unused = Effect.die("the stream has called the cluster")
 const access: Access.Access = {
+  name: "shop",
+  cluster: Effect.undefined,
   circumstances: Effect.succeed({ timeMs: 0, seed: new Uint8Array() }),
   ask: () => unused,
   run: () => unused,

@@ -102,7 +102,24 @@ const explainUnreadable = (
     return Effect.fail(servers.length === 0 ? error : new Reply.Malformed({ message, reason: "TooNew", servers }))
   })
 
+/**
+ * Returns an effect that finds the cluster's id and timeline. It asks the servers until one has
+ * answered, and then keeps that answer.
+ */
+const clusterOf = ({ status = Effect.succeed([]) }: Client): Access["cluster"] => {
+  let known: string | undefined
+  const ask = Effect.map(status, (all) => {
+    const found = all.flatMap((one) => one._tag === "Up" ? [one.status] : []).find(({ timeline }) => timeline)
+    return known = found && `${found.clusterId} ${found.timeline}`
+  })
+  return Effect.suspend(() => known === undefined ? ask : Effect.succeed(known))
+}
+
 export interface Access extends Pick<Client, "hasOneCommand"> {
+  /** The name of the database. */
+  readonly name: string
+  /** Returns a text that tells this cluster from others, or `undefined` if no server answers. */
+  readonly cluster: Effect.Effect<string | undefined>
   /** Returns the time and the seed for the statements of one transaction. */
   readonly circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">>
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
@@ -191,6 +208,8 @@ const direct = (client: Client, name: string): Access => {
     return way === "waiter" ? waiters.run(asked) : asked
   }
   return {
+    name,
+    cluster: clusterOf(client),
     hasOneCommand: client.hasOneCommand === true,
     circumstances: Effect.withFiber((fiber) =>
       Effect.succeed({

@@ -123,6 +123,13 @@ export const nestedWrite = (): DatabaseError =>
       + "which has that lock; write with the outer transaction (tx instead of db), or after it has ended"
   })
 
+export const repeatedWrite = (): DatabaseError =>
+  new DatabaseError({
+    reason: "Refused",
+    message: "not applied: this write began inside the callback of a transaction, but without its tx, "
+      + "so each run of the callback would repeat it; write with tx instead of db, or after the transaction has ended"
+  })
+
 export const outdated = (): DatabaseError =>
   new DatabaseError({
     reason: "Conflict",

@@ -18,9 +18,9 @@ import { firstLockHoldMs, keptBytesMax, longHoldMs } from "../model/Limits.ts"
 import { encodeWork, type Outcome, type Run, type Statement, type Work } from "../model/Messages.ts"
 import { changesRows } from "../model/SqlText.ts"
 import { type Access, release, type Way } from "./Access.ts"
-import { DatabaseError, nestedWrite, type SqlFailure } from "./DatabaseError.ts"
+import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { LockConnection } from "./LockConnection.ts"
-import { staysLockedOut } from "./Nesting.ts"
+import type { Nesting } from "./Nesting.ts"
 import { SnapshotReads } from "./SnapshotReads.ts"
 import { initial, isRepeatable, type RequestKind, type State, step } from "./TransactionStep.ts"
 import { repeatedBytes, sizeOf, type Step, Transcript, unrepeatable } from "./Transcript.ts"
@@ -37,8 +37,8 @@ export interface Options {
   readonly onFirst?: ((statement: Statement) => number | undefined) | undefined
   /** If true, the transaction reads from one snapshot of the database until its first write. */
   readonly usesSnapshot?: boolean
-  /** Returns true while an enclosing transaction has the lock, so that a wait would deadlock. */
-  readonly isLockedOut?: () => boolean
+  /** Holds back or refuses requests to the writer while a transaction encloses this one. */
+  readonly untilFree?: Nesting["untilFree"]
   /** Lets the leader free the lock when this client disconnects. */
   readonly isTiedToConnection?: boolean
   /**
@@ -335,9 +335,10 @@ export class OpenTransaction {
    * only used readers so far (the phase `Reading`), that phase ends.
    */
   #toWriter(end: End): Effect.Effect<Outcome, SqlFailure> {
-    if (this.#options.isLockedOut?.() === true) {
-      const refuse = Effect.andThen(end._tag === "Commit" ? this.release : Effect.void, Effect.failSync(nestedWrite))
-      return Effect.flatMap(staysLockedOut(this.#options.isLockedOut), (stays) => stays ? refuse : this.#toWriter(end))
+    const wait = this.#options.untilFree?.()
+    if (wait !== undefined) {
+      const freed = Effect.tapError(wait, () => end._tag === "Commit" ? this.release : Effect.void)
+      return Effect.flatMap(freed, () => this.#toWriter(end))
     }
     const { phase } = this.#state
     const reads = phase._tag === "Reading" ? phase.reads : undefined

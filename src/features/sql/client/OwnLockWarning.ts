@@ -1,6 +1,7 @@
 /**
  * Warns if a write waits for the lock of an idle transaction that the same program has opened with
- * `begin`. To the user, that wait looks like a hang.
+ * `begin`. To the user, that wait looks like a hang. `Nesting.ts` refuses the write instead if it
+ * comes from inside that transaction, but can't tell that of another fiber or request.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

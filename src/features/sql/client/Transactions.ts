@@ -74,9 +74,10 @@ class Attempt {
     this.#toConflict = toConflict
   }
 
-  readonly state: Nesting.Outer["state"] = () => this.#isOver ? "Over" : this.#steps.lockState
-
-  readonly idleAfter: Nesting.Outer["idleAfter"] = () => this.#order.idleAfter
+  asOuter(access: Access, kind: Nesting.Outer["kind"]): Nesting.Outer {
+    const state: Nesting.Outer["state"] = () => this.#isOver ? "Over" : this.#steps.lockState
+    return { access, kind, state, idleAfter: () => this.#order.idleAfter }
+  }
 
   readonly hasUnusedLock = (): boolean =>
     !this.#isOver && this.#steps.lockState !== "None" && !this.#steps.isWrite && this.#store.mark() === 0
@@ -338,16 +339,15 @@ export const beginDeferred = (database: Service.Database): Begin => beginAs(data
  */
 const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Observe) => Begin = Effect.fnUntraced(
   function*(access, wanted, observe) {
-    const { isLockedOut, isNested } = yield* Nesting.of(access)
+    const { isNested, untilFree } = yield* Nesting.of(access)
     const mode = isNested ? "Snapshot" : wanted
     const usesSnapshot = mode !== "Locked"
-    const options: Options = { holdMs: lockHoldMs, usesSnapshot, isTiedToConnection: true, isLockedOut }
+    const options: Options = { holdMs: lockHoldMs, usesSnapshot, isTiedToConnection: true, untilFree }
     const steps = new OpenTransaction(access, yield* access.circumstances, options)
     const attempt = new Attempt(steps, usesSnapshot ? outdated : lostLock)
-    const tx = Nesting.mark(toTransaction(attempt), { access, state: attempt.state, idleAfter: attempt.idleAfter })
-    if (mode === "Snapshot") return tx
-    const mayWrite = yield* attempt.lock(mode)
-    return yield* mayWrite ? observe(tx, attempt.hasUnusedLock) : beginOnce(access, "Snapshot", observe)
+    if (mode !== "Snapshot" && !(yield* attempt.lock(mode))) return yield* beginOnce(access, "Snapshot", observe)
+    const tx = yield* Nesting.begin(toTransaction(attempt), attempt.asOuter(access, "Open"))
+    return mode === "Snapshot" ? tx : yield* observe(tx, attempt.hasUnusedLock)
   }
 )
 
@@ -356,7 +356,7 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
   let plainAttempts = 0
   const contentions = new TextCache<Contention>()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
-    const { isLockedOut, isNested } = yield* Nesting.of(access)
+    const { isNested, untilFree } = yield* Nesting.of(access)
     // After a failed confirmation, accept no more tentative results. Otherwise a function whose
     // replay always differs would end with a conflict that hides its own error.
     let hasFailedToConfirm = false
@@ -375,11 +375,12 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
       }
       const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
       const options: Options = takesNoLock
-        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative, isLockedOut }
-        : { holdMs, acceptsTentative, isLockedOut }
+        ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative, untilFree }
+        : { holdMs, acceptsTentative, untilFree }
       const steps = new OpenTransaction(access, yield* access.circumstances, options)
       const attempt = new Attempt(steps, () => conflict(1))
-      const ran = Effect.exit(Effect.suspend(() => body(toTransaction(attempt))))
+      const running = Effect.suspend(() => body(toTransaction(attempt)))
+      const ran = Effect.exit(Nesting.enclose(running, attempt.asOuter(access, "Repeated")))
       // Always end the attempt, even if this fiber is interrupted. A function that uses promises
       // keeps running after an abort, and its next statement must fail.
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)

@@ -2,8 +2,10 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as SqlClient from "effect/sql/SqlClient"
+import * as Database from "../../../../src/features/sql/Database.ts"
 import * as SqlDriver from "../../../../src/features/sql/drivers/SqlDriver.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { order, type Shop, shopTest, upTo } from "../shopCluster.ts"
 
 const inTransaction = <A, E>({ cluster }: Shop, body: (sql: SqlClient.SqlClient) => Effect.Effect<A, E>) =>
@@ -35,3 +37,61 @@ shopTest("a single write waits for a long transaction that goes on without it", 
     yield* Fiber.join(write)
     assert.deepEqual(yield* test.items, ["tx", "tx", "tx", "single"])
   }), { size: 1 })
+
+const writesOf = (database: Database.Database): ReadonlyArray<Effect.Effect<unknown, Database.SqlFailure>> => [
+  database.run(order, ["outside"]),
+  database.batch([{ sql: order, values: ["outside"] }]),
+  database.transaction((tx) => tx.run(order, ["outside"])),
+  Effect.flatMap(database.begin, (tx) => Effect.ensuring(tx.run(order, ["outside"]), tx.rollback))
+]
+
+for (const client of ["the same", "another"]) {
+  const helperOf = ({ cluster, shop }: Shop): Database.Database =>
+    client === "another" ? Database.make({ ...cluster.client }, "shop") : shop
+
+  /** Checks that the helper can read, and that each of its writes is refused. */
+  const tryAll = Effect.fnUntraced(function*(helper: Database.Database) {
+    assert.deepEqual(yield* helper.all("select * from orders"), [])
+    assert.deepEqual(yield* helper.transaction((tx) => tx.all("select * from orders")), [])
+    for (const write of writesOf(helper)) {
+      assert.deepInclude<object>(yield* Effect.flip(write), { reason: "Refused", outcome: "not-applied" })
+    }
+  })
+
+  shopTest(
+    `a transaction's callback can read with ${client} client, but writes only with tx`,
+    (test) =>
+      Effect.gen(function*() {
+        yield* test.shop.transaction((tx) => Effect.andThen(tryAll(helperOf(test)), tx.run(order, ["tx"])))
+        yield* helperOf(test).run(order, ["after"])
+        assert.deepEqual(yield* test.items, ["tx", "after"])
+      }),
+    { size: 1 }
+  )
+
+  shopTest(
+    `a fiber that has called begin can read with ${client} client, but writes only with tx`,
+    (test) =>
+      Effect.gen(function*() {
+        const tx = yield* test.shop.begin
+        yield* tx.run(order, ["tx"])
+        yield* tryAll(helperOf(test))
+        yield* tx.commit
+        yield* helperOf(test).run(order, ["after"])
+        assert.deepEqual(yield* test.items, ["tx", "after"])
+      }),
+    { size: 1 }
+  )
+}
+
+shopTest(
+  "a transaction's callback can write to a database of the same name in another cluster",
+  ({ shop }) =>
+    Effect.gen(function*() {
+      const { client } = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
+      const other = Database.make(client, "shop")
+      yield* shop.transaction(() => other.migrate("create table copies (item)"))
+      assert.deepEqual(yield* other.all("select * from copies"), [])
+    }),
+  { size: 1 }
+)

@@ -7,7 +7,7 @@ import { Execution } from "../../../../src/features/sql/engine/Execution.ts"
 import { OutcomeUnknown } from "../../../../src/services/errors/RaftErrors.ts"
 import * as RaftClient from "../../../../src/services/RaftClient.ts"
 import { connect } from "../../../../src/testing/cluster/Connection.ts"
-import { order, type Shop, shopTest, timeOf, upTo } from "../shopCluster.ts"
+import { elsewhere, order, type Shop, shopTest, timeOf, upTo } from "../shopCluster.ts"
 
 const together = { concurrency: "unbounded" } as const
 const single = { size: 1 }
@@ -82,7 +82,7 @@ describe("transactions with a turn", { concurrent: false }, () => {
   shopTest(
     "block others until the idle timeout, and commit afterwards if their results are the same",
     Effect.fn(function*({ items, shop }) {
-      const tx = yield* shop.begin
+      const tx = yield* elsewhere(shop.begin)
       yield* tx.run(order, ["paused"])
       assert.closeTo(yield* timeOf(shop.run(order, ["other"])), 2000, 100)
       assert.isBelow(yield* timeOf(shop.run(order, ["next"])), 100)
@@ -241,11 +241,15 @@ describe("a transaction without an answer", () => {
   )
 
   shopTest(
-    "gives up after ten conflicts with its own writes",
+    "gives up after ten conflicts",
     Effect.fn(function*({ items, shop }) {
       const error = yield* Effect.flip(
         shop.transaction((tx) =>
-          Effect.all([tx.all("select * from orders"), shop.run(order, ["outside"]), tx.run(order, ["inside"])])
+          Effect.all([
+            tx.all("select * from orders"),
+            elsewhere(shop.run(order, ["outside"])),
+            tx.run(order, ["inside"])
+          ])
         )
       )
       assert.include(error.message, "in each of 10 attempts")

@@ -8,7 +8,7 @@ import { queries } from "../../../../src/features/sql/model/Messages.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as NamedRequests from "../../../../src/services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
-import { order, shopTest, timeOf } from "../shopCluster.ts"
+import { elsewhere, order, shopTest, timeOf } from "../shopCluster.ts"
 
 const single = { size: 1 }
 const sql = "select count(*) from orders"
@@ -36,7 +36,7 @@ describe("reads without the lock", { tags: "slow" }, () => {
   shopTest(
     "a function sees one state among writes, and delays none",
     Effect.fn(function*({ shop }) {
-      const write = Effect.map(timeOf(shop.run(order, ["other"])), (ms) => assert.isBelow(ms, 200))
+      const write = Effect.map(timeOf(elsewhere(shop.run(order, ["other"]))), (ms) => assert.isBelow(ms, 200))
       const counts = yield* shop.transaction((tx) => Effect.replicateEffect(Effect.tap(count(tx), write), 6))
       assert.deepEqual(counts, [1, 1, 1, 1, 1, 1])
     }),
@@ -121,7 +121,7 @@ describe("a function", { tags: "slow" }, () => {
     Effect.fn(function*({ shop }) {
       const counts = yield* shop.transaction(Effect.fn(function*(tx) {
         const before = yield* count(tx)
-        yield* atOnce(shop.run(order, ["other"]))
+        yield* atOnce(elsewhere(shop.run(order, ["other"])))
         yield* tx.get("select datetime('now')")
         return [before, yield* count(tx)]
       }))

@@ -5,6 +5,7 @@ import * as Database from "../../../../src/features/sql/Database.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Client from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { elsewhere } from "../shopCluster.ts"
 
 interface Parts {
   readonly shop: Database.Database
@@ -49,7 +50,7 @@ describe("a transaction", () => {
     "conflicts with a write only if that changes a result",
     withShop(Effect.fnUntraced(function*({ orders, shop }) {
       const after = Effect.fnUntraced(function*(item: string) {
-        const tx = yield* shop.begin
+        const tx = yield* elsewhere(shop.begin)
         yield* tx.get(leftOf, ["tea"])
         yield* tx.run(order, [`after ${item}`])
         yield* shop.run("update stock set left = 0 where item = ?", [item])
@@ -64,7 +65,7 @@ describe("a transaction", () => {
   it.effect(
     "conflicts with a new row that it would have found",
     withShop(Effect.fnUntraced(function*({ shop }) {
-      const tx = yield* shop.begin
+      const tx = yield* elsewhere(shop.begin)
       assert.deepEqual(yield* tx.all("select * from orders"), [])
       yield* shop.run(order, ["tea"])
       assert.strictEqual(yield* reasonOf(tx.run("delete from stock")), "Conflict")
@@ -75,8 +76,8 @@ describe("a transaction", () => {
   it.effect(
     "depends on a rowid only if the program has read it",
     withShop(Effect.fnUntraced(function*({ shop }) {
-      const blind = yield* shop.begin
-      const looking = yield* shop.begin
+      const blind = yield* elsewhere(shop.begin)
+      const looking = yield* elsewhere(shop.begin)
       const inserted = yield* blind.run(order, ["a"])
       assert.strictEqual((yield* looking.run(order, ["b"])).lastInsertRowid, 1)
       yield* shop.run(order, ["c"])
@@ -91,7 +92,7 @@ describe("a transaction", () => {
     withShop(Effect.fnUntraced(function*({ orders, shop }) {
       yield* shop.run(order, ["tea"])
       const instead = Effect.fnUntraced(function*(item: string) {
-        const tx = yield* shop.begin
+        const tx = yield* elsewhere(shop.begin)
         assert.strictEqual(yield* reasonOf(tx.run(order, ["tea"])), "Constraint")
         yield* tx.run(order, [item])
         return tx
@@ -111,7 +112,7 @@ describe("a transaction", () => {
       let attempts = 0
       const left = yield* shop.transaction(Effect.fnUntraced(function*(tx) {
         const row = yield* tx.get(leftOf, ["tea"])
-        if (attempts++ === 0) yield* shop.run("update stock set left = 1")
+        if (attempts++ === 0) yield* elsewhere(shop.run("update stock set left = 1"))
         yield* Effect.ignore(tx.get(leftOf, ["jam"]))
         return row?.["left"]
       }))
@@ -144,7 +145,7 @@ describe("a transaction", () => {
         yield* reasonOf(place("jam", (tx) => tx.store(Txn.put("a", "", { lease: 7 })))),
         "LeaseNotFound"
       )
-      const tx = yield* shop.begin
+      const tx = yield* elsewhere(shop.begin)
       yield* Effect.all([tx.run(order, ["milk"]), tx.add(emails, "milk"), shop.run(order, ["milk"])])
       assert.strictEqual(yield* reasonOf(tx.commit), "Conflict")
       assert.deepEqual(yield* orders, ["tea", "milk"])

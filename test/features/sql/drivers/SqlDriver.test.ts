@@ -12,13 +12,13 @@ import type { SqlError } from "effect/sql/SqlError"
 import * as Stream from "effect/Stream"
 import * as String from "effect/String"
 import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
-import { Enclosing } from "../../../../src/features/sql/client/Nesting.ts"
 import * as Database from "../../../../src/features/sql/Database.ts"
 import * as SqlDriver from "../../../../src/features/sql/drivers/SqlDriver.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { elsewhere } from "../shopCluster.ts"
 import { test } from "./withSqlClient.ts"
 
 const add = (sql: SqlClient.SqlClient, name: string) => sql`insert into users (name) values (${name})`
@@ -179,9 +179,8 @@ describe("withTransaction", () => {
     "depends on the rowid only if the program reads it",
     Effect.fn(function*(sql, shop) {
       let runs = 0
-      const elsewhere = () =>
-        Effect.provideService(shop.run("insert into users (name) values (?)", [++runs]), Enclosing, [])
-      yield* sql.withTransaction(Effect.andThen(add(sql, "a").raw, elsewhere))
+      const insert = () => elsewhere(shop.run("insert into users (name) values (?)", [++runs]))
+      yield* sql.withTransaction(Effect.andThen(add(sql, "a").raw, insert))
       assert.deepEqual(yield* names(sql), ["1", "a"])
     })
   )

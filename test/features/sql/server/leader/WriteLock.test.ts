@@ -11,7 +11,7 @@ import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import * as NamedRequests from "../../../../../src/services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
 import * as RaftClient from "../../../../../src/services/RaftClient.ts"
-import { order, type Shop, shopTest, timeOf } from "../../shopCluster.ts"
+import { elsewhere, order, type Shop, shopTest, timeOf } from "../../shopCluster.ts"
 
 const single = { size: 1 }
 
@@ -92,7 +92,7 @@ describe("begin", () => {
     Effect.fn(function*({ cluster: { client }, items, shop }) {
       const subscribe: typeof client.subscribe = (...given) =>
         Stream.interruptWhen(RaftClient.subscribe(client, ...given), Effect.sleep(1500))
-      const tx = yield* Database.make({ ...client, subscribe }, "shop").begin
+      const tx = yield* elsewhere(Database.make({ ...client, subscribe }, "shop").begin)
       yield* tx.run(order, ["vanished"])
       assert.closeTo(yield* timeOf(shop.run(order, ["other"])), 1500, 100)
       assert.deepEqual(yield* items, ["other"])
@@ -195,11 +195,13 @@ describe("a function that holds the lock", () => {
         const result = yield* Effect.result(shop.attempts(Effect.fnUntraced(function*(tx) {
           if (seen.length === 1) {
             yield* cluster.isolate(leader)
-            yield* Effect.forkDetach(Effect.ignore(lostWrite.run(order, ["lost"])))
+            yield* Effect.forkDetach(Effect.ignore(elsewhere(lostWrite.run(order, ["lost"]))))
             yield* Effect.sleep(10)
           }
           const rows = yield* count(tx)
-          if (seen.push(rows) === 1) yield* Effect.andThen(shop.run(order, ["conflict"]), tx.run(order, ["stale"]))
+          if (seen.push(rows) === 1) {
+            yield* Effect.andThen(elsewhere(shop.run(order, ["conflict"])), tx.run(order, ["stale"]))
+          }
           if (end === "fails") return yield* Effect.fail(rows)
           if (end === "fails a condition" && rows === 3) yield* tx.require(Txn.exists("missing"))
           return yield* Effect.as(end === "rolls back" ? tx.rollback : tx.commit, rows)
