@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as CronJob from "../features/cron/CronJob.ts"
 import * as CronRun from "../features/cron/CronRun.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import { CutShort } from "./ClosingSignal.ts"
 import * as Locks from "./Locks.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
@@ -62,17 +63,18 @@ export interface CronPromises {
 }
 
 export const make = (promises: Promises): CronPromises => {
-  const { run, workUntilClosed } = promises
+  const { run, unlessCutByClosing, workUntilClosed } = promises
   return {
     run: (name, schedule, given, options) =>
       workUntilClosed({ kind: "scheduled job", name }, (store, others, signal) => {
+        const whole = (scheduled: ScheduledRun) => unlessCutByClosing(() => given(scheduled))
         const perform = ({ at, starts, ...held }: CronJob.Run, finish: () => void) =>
           Locks.running(
             held,
-            (lock) => noticingEnd({ ...lock, at, starts }, given, finish),
+            (lock) => noticingEnd({ ...lock, at, starts }, whole, finish),
             promises,
             signal
-          )
+          ).pipe(Effect.catchIf(CutShort.is, () => Effect.interrupt))
         const problem = typeof given === "function" ? undefined : "the third argument must be the function to run"
         const job = CronRun.run(name, schedule, perform, others ?? {})
         return Effect.andThen(refuseIf(problem), Locks.on(store)(job))

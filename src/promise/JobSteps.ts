@@ -1,4 +1,5 @@
 /** The steps of a job, for programs without Effect. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
@@ -12,6 +13,7 @@ import { sleep, type Until, waitFor } from "../features/queue/client/steps/calls
 import { type AsJson, checked } from "../features/queue/client/steps/StepApi.ts"
 import { plainJson } from "../features/queue/client/steps/StepFormats.ts"
 import type * as JobQueue from "../features/queue/JobQueue.ts"
+import { CutShort } from "./ClosingSignal.ts"
 import { fromProgram } from "./Errors.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 import { type StepDatabase, type TransactionOf, transactOf } from "./sql/StepDatabase.ts"
@@ -139,9 +141,9 @@ export interface Steps {
    *
    * Children without `queue` run this handler. A failed child affects only this call, and not the
    * whole job. With `onChildFailure: "fail"`, the call fails. By default, the call keeps waiting
-   * until the child is retried or removed. Once the job waits for nothing else, `queue.run` and the
-   * job's field `error` report the child's failure. A job that completes removes its failed and
-   * waiting children.
+   * until the child is retried. A removed child fails the call, except with `"continue"`. Once the
+   * job waits for nothing else, `queue.run` and the job's field `error` report the child's failure.
+   * A job that completes removes its failed and waiting children.
    */
   readonly waitForChildren: (
     name: string,
@@ -174,7 +176,7 @@ export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) =
 }
 
 export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: string) => Promise<boolean> } => {
-  const { context, mayBeCut, readReason, steps } = attempt
+  const { context, mayBeCut, readReason, steps, unlessCutByClosing } = attempt
   let host: StepHost | undefined
   const call = <A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait" = "wait"): Promise<A> =>
     (host ??= new StepHost(attempt)).call(effect, kind)
@@ -182,10 +184,14 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
   /**
    * Runs the work of a step. Once the run has been stopped, it interrupts the step instead of
    * starting the work or passing on its error. Such an error is probably caused by the stop, so the
-   * job's history must not record it as the step's outcome.
+   * job's history must not record it as the step's outcome. Work that has returned because of
+   * `titan.closing` ends the run, so that another worker repeats the step.
    */
   const unlessStopped = <A>(work: () => Promise<A>): Effect.Effect<A, unknown> =>
-    isStopped() ? Effect.interrupt : Effect.catchIf(fromProgram(work), isStopped, () => Effect.interrupt)
+    isStopped() ? Effect.interrupt : Effect.catch(fromProgram(work), (error) => {
+      if (isStopped()) return Effect.interrupt
+      return CutShort.is(error) ? steps().fail(Cause.fail(error)) : Effect.fail(error)
+    })
   /**
    * Throws instead of returning a step's result if the run was stopped. The work may have noticed
    * the abort signal, or caught the rejection of a nested step, and returned a fallback value. The
@@ -200,7 +206,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
     step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
       const whole = (key: string, within: StepWork) =>
-        unlessStopped(async () => unlessCut(await here(within, () => work({ key }))))
+        unlessStopped(async () => unlessCut(await here(within, () => unlessCutByClosing(() => work({ key })))))
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
       return call(
         checked(steps, options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
@@ -214,7 +220,8 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
           const sealed = async (own: TransactionOf<typeof database>, tx: Transaction): Promise<void> => {
-            const { condition, operation } = await Effect.runPromiseWith(context)(seal(unlessCut(await body(own))))
+            const result = unlessCut(await unlessCutByClosing(() => body(own)))
+            const { condition, operation } = await Effect.runPromiseWith(context)(seal(result))
             await tx.require(condition)
             await tx.store(operation)
           }

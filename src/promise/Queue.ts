@@ -69,7 +69,8 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  */
 export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish" | "isLost"> {
   /**
-   * The results of the job's children, in their order. A child that was removed has `undefined`.
+   * The results of the job's children, in their order. With `onChildFailure: "continue"`, a child
+   * that has failed or was removed has `undefined`.
    */
   readonly children: ReadonlyArray<Json>
   /**
@@ -180,6 +181,8 @@ export interface Queue<A = Json, B = Json> {
   /**
    * Runs jobs. The promise resolves when the client is closed, and rejects when `signal` aborts.
    * You need not await it: an abort causes no unhandled rejection.
+   *
+   * Steps need `workflow`. A new job that calls one here is delayed, and fails after about an hour.
    */
   readonly work: (
     perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
@@ -336,7 +339,10 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
  */
 const attempting =
   <A, B>(
-    { untilDisposed, untilSettled }: Pick<Promises, "untilDisposed" | "untilSettled">,
+    { unlessCutByClosing, untilDisposed, untilSettled }: Pick<
+      Promises,
+      "unlessCutByClosing" | "untilDisposed" | "untilSettled"
+    >,
     queue: string,
     perform: (payload: A, job: WorkflowJob) => Promise<B> | B,
     stopping: AbortSignal
@@ -368,8 +374,10 @@ const attempting =
       const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
       const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
       const begin = (given: RunningJob, mayBeCut: () => boolean) => {
-        const attempt = { context, controller, locks, mayBeCut, readReason: (): unknown => given.signal.reason, steps }
-        return perform(payload, Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) }))
+        const readReason = (): unknown => given.signal.reason
+        const attempt = { context, controller, locks, mayBeCut, readReason, steps, unlessCutByClosing }
+        const whole = Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) })
+        return unlessCutByClosing(() => perform(payload, whole))
       }
       const work = () => locks.enter(() => noticingEnd(running, begin, finish))
       return untilSettled(work, controller, ending)
@@ -377,7 +385,7 @@ const attempting =
 
 /** Returns a function that makes queues. */
 export const make =
-  ({ follow, iterate, run, untilDisposed, untilSettled, workUntilClosed }: Promises) =>
+  ({ follow, iterate, run, unlessCutByClosing, untilDisposed, untilSettled, workUntilClosed }: Promises) =>
   <A = Json, B = Json>(name: string, given: QueueOptions<A> = {}): Queue<A, B> => {
     EffectServices.check(name, Arguments.optionsNotNull(given))
     const { schema, ...options } = given
@@ -405,7 +413,7 @@ export const make =
     const working = (method: "work" | "workflow"): Queue<A, B>["work"] => (perform, options) =>
       workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
         const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-        const attempt = attempting({ untilDisposed, untilSettled }, name, perform, signal)
+        const attempt = attempting({ unlessCutByClosing, untilDisposed, untilSettled }, name, perform, signal)
         return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue[method](attempt, others)))
       }, options)
     return {

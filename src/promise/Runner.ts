@@ -318,6 +318,7 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     hold,
     close: closeWith(runtime, workload, closed, leases, runOutside),
     closing,
+    unlessCutByClosing: workload.unlessCutByClosing,
     stopping
   }
 }

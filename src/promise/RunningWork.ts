@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { Trigger } from "../features/coordination/Trigger.ts"
+import { ClosingSignal } from "./ClosingSignal.ts"
 import { Closed, forCaller } from "./Errors.ts"
 import * as JobLocks from "./JobLocks.ts"
 
@@ -27,7 +28,7 @@ export interface Work {
 const quietMs = 1000
 
 export class RunningWork {
-  readonly #closing = new AbortController()
+  readonly #closing = new ClosingSignal()
   readonly #stopping = new AbortController()
   /** The controllers of running work. */
   readonly #controllers = new Set<AbortController>()
@@ -46,6 +47,7 @@ export class RunningWork {
 
   /** Aborts when no new work may begin. */
   readonly closing: AbortSignal = this.#closing.signal
+  readonly unlessCutByClosing: ClosingSignal["unlessCut"] = this.#closing.unlessCut
   /**
    * The signal for work under `elect`. It aborts at the same moment as `closing`, but its reason
    * has the outcome "unknown", because that work had already begun.
@@ -70,7 +72,7 @@ export class RunningWork {
     begin: (signal: AbortSignal, stopRequest: Effect.Effect<void>) => Promise<A>
   ): Promise<A> {
     const isInner = this.#inside.getStore() === true
-    if (this.closing.aborted && !isInner) throw forCaller(new Closed({ outcome: "not-applied" }))
+    if (this.#closing.isAborted && !isInner) throw forCaller(new Closed({ outcome: "not-applied" }))
     const request = isInner && work.isLasting !== true ? Effect.never : this.#stopRequest.await
     const controller = new AbortController()
     const onAbort = () => {
@@ -110,7 +112,10 @@ export class RunningWork {
       const limit = Duration.format(Duration.millis(limitMs))
       if (Option.isSome(yield* Effect.timeoutOption(this.ended, Math.min(quietMs, limitMs)))) return
       if (limitMs > quietMs) {
-        warn(`close waits up to ${limit} for ${this.#names()}; work without an end must stop when titan.closing aborts`)
+        // Workers and elected leaders are asked to stop, and a running job should finish.
+        const needsAdvice = [...this.#running.values()].some(({ isLasting }) => isLasting !== true)
+        const advice = needsAdvice ? "; a loop under a lock must stop when titan.closing aborts" : ""
+        warn(`close waits up to ${limit} for ${this.#names()}${advice}`)
         if (Option.isSome(yield* Effect.timeoutOption(this.ended, limitMs - quietMs))) return
       }
       if (limitMs > 0) warn(`close aborts the work that has not finished within ${limit}: ${this.#names()}`)

@@ -14,6 +14,7 @@ import type { JobSteps } from "../features/queue/client/steps/calls/JobSteps.ts"
 import type { Host } from "../features/queue/client/steps/order/Run.ts"
 import { isCopy } from "../features/queue/client/steps/records/ErrorCopy.ts"
 import { stepsMax } from "../features/queue/model/Limits.ts"
+import type { ClosingSignal } from "./ClosingSignal.ts"
 import { forCaller } from "./Errors.ts"
 import { currentPart, type JobLocks } from "./JobLocks.ts"
 import { StepPromise } from "./StepPromise.ts"
@@ -33,6 +34,7 @@ export interface Attempt {
    * makes `mayBeCut` return true.
    */
   readonly readReason: () => unknown
+  readonly unlessCutByClosing: ClosingSignal["unlessCut"]
 }
 
 const lockAdvice = "holds a lock or lease; take and release it inside a step"

@@ -24,6 +24,20 @@ it.effect("names the work that close waits for after a second, and the work that
     assert.deepStrictEqual(lines.slice(1), ["close aborts the work that has not finished within 30s: lock \"report\""])
   }))
 
+it.effect("doesn't advise to stop at titan.closing while it waits only for jobs", () =>
+  Effect.gen(function*() {
+    const workload = new RunningWork()
+    void workload.run(
+      { kind: "jobs of queue", name: "emails", isLasting: true },
+      undefined,
+      () => new Promise(() => {})
+    )
+    const lines: Array<string> = []
+    yield* Effect.forkChild(workload.finish(30_000, (line) => lines.push(line)))
+    yield* TestClock.adjust(1000)
+    assert.deepStrictEqual(lines, ["close waits up to 30s for jobs of queue \"emails\""])
+  }))
+
 it.effect("logs nothing without running work", () => new RunningWork().finish(30_000, assert.fail))
 
 it("aborts running work and later work, but keeps nothing of work that has ended", async () => {
