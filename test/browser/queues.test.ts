@@ -196,7 +196,7 @@ describeInBrowser("the page Queues", () => {
         const orders = titan.queue("orders")
         await orders.add(1)
         await orders.add(2, { debounce: "key", delay: "1h" })
-        void orders.work((_, job) => job.step(name, () => payload).then(() => job.waitFor("shipped")))
+        void orders.workflow((_, job) => job.step(name, () => payload).then(() => job.waitFor("shipped")))
         await Browser.visit(page, `${url}/ui#/queues/delayed/orders`)
         await page.getByText("waits in a step").click()
         const steps = page.getByLabel("Steps")
@@ -223,7 +223,7 @@ describeInBrowser("the page Queues", () => {
         const orders = titan.queue("orders")
         await orders.add(1)
         await orders.schedule(name, "0 3 1 1 *", payload)
-        void orders.work(async (_, job) => {
+        void orders.workflow(async (_, job) => {
           for (let i = 1; i < 250; i++) await job.step(`part ${i}`, () => i)
           await job.waitFor("shipped")
         })

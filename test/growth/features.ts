@@ -74,7 +74,7 @@ const coordination = (titan: TitanClient, name: string): ReadonlyArray<Use> => {
 const jobs = (titan: TitanClient, name: string): ReadonlyArray<Use> => {
   const queue = titan.queue<string>("jobs")
   void drain(queue.events())
-  void queue.work(async (payload, job) => {
+  void queue.workflow(async (payload, job) => {
     await job.log(payload)
     if (payload === "fails" && job.attempt === 1) throw new Error("the first attempt fails")
     if (payload === "steps") await job.sleep("nap", await job.step("plan", () => 10))

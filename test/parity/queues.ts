@@ -40,7 +40,7 @@ export const queues: ReadonlyArray<Scenario> = [
     run: (titan) => {
       const queue = titan.queue("large-steps")
       const work = (options: object) =>
-        queue.work((count, job) => job.step("make", () => text(count * 600_000)).then(() => 1), options)
+        queue.workflow((count, job) => job.step("make", () => text(count * 600_000)).then(() => 1), options)
       return beside(work, () => around(1, (count) => queue.run(count, { attempts: 1 })))
     },
     expected: ["ok", "JobFailed"]
@@ -61,7 +61,7 @@ export const queues: ReadonlyArray<Scenario> = [
       const queue = titan.queue("steps")
       let charges = 0
       const work = (options: object) =>
-        queue.work(async (_, job) => {
+        queue.workflow(async (_, job) => {
           await job.step("charge", () => ++charges)
           await job.sleep("rest", 150)
           return [charges, await job.waitFor("reply")]

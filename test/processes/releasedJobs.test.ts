@@ -54,7 +54,7 @@ describeWith(["the git history"], "a job of this version", () => {
         const { cluster, queue: open, store } = yield* startQueuesWith({ size: 1 })
         const queue = yield* open()
         const done = new Array<string>()
-        const worker = yield* inBackground(queue.work((_, job) => job.waitFor("never")))
+        const worker = yield* inBackground(queue.workflow((_, job) => job.waitFor("never")))
         yield* Effect.andThen(run(queue.add("waits", { id: "a" })), TestClock.adjust("1 second"))
         yield* run(Fiber.interrupt(worker))
         const old = yield* Old.make<string, unknown>({ name: "jobs" }).pipe(

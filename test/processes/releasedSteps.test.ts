@@ -3,7 +3,7 @@
  *
  * @module-tag long/upgrades
  */
-import { assert, it } from "@effect/vitest"
+import { assert, beforeAll, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
@@ -14,6 +14,7 @@ import { newerWorkerMs } from "../../src/features/queue/model/Limits.ts"
 import * as Database from "../../src/features/sql/Database.ts"
 import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { inBackground } from "../features/queue/QueueProcesses.ts"
 import { loadOne } from "../simulation/programs/features/queues/releasedVersions.ts"
 import { describeWith } from "../tools/describeWith.ts"
@@ -185,6 +186,8 @@ const newerCases: Record<string, Case> = {
     steps: []
   }
 }
+
+beforeAll(allowStepsInWork)
 
 describeWith(["the git history"], "at feature level 5, a released worker never gets a job", () => {
   for (const [title, expected] of Object.entries(newerCases)) {

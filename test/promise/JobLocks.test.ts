@@ -10,7 +10,7 @@ type Titan = Awaited<ReturnType<typeof start>>["titan"]
 describe("a job that holds a lock", () => {
   it("fails for good if it begins a step or a wait, and releases the lock", async () => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work(async (kind, job) => {
+    void jobs.workflow(async (kind, job) => {
       const step = () => job.step("book", () => seen.push(kind))
       if (kind === "wait") return titan.lock("account", () => job.waitFor("approved"))
       if (kind === "step") return titan.readLock("account", step)
@@ -37,7 +37,7 @@ describe("a job that holds a lock", () => {
   it("can begin steps beside the lock, around it and after it", async () => {
     const { advance, jobs, seen, titan } = await start()
     const slowly = () => titan.clock.sleep(2000)
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const later = (name: string) => titan.clock.sleep(1000).then(() => job.step(name, () => seen.push(name)))
       await Promise.all([titan.lock("account", slowly), later("beside lock")])
       const acquiring = () => titan.acquire("account").then((lock) => slowly().finally(lock.release))
@@ -74,7 +74,7 @@ describe("a job that holds a lock", () => {
 
   it.each(Object.entries(waysToWait))("stays, warns once and releases it at the end if it %s", async (_, way) => {
     const { advance, jobs, seen, titan, warnings } = await startWithWarnings()
-    void jobs.work((_, job) => {
+    void jobs.workflow((_, job) => {
       seen.push("run")
       return way(titan, () => job.sleep("settle", "2 minutes"))
     })
@@ -88,7 +88,7 @@ describe("a job that holds a lock", () => {
 
   it.each(["acquired in a step", "requested after the job has left"])("leaves and warns if it is %s", async (how) => {
     const { advance, jobs, titan, warnings } = await startWithWarnings()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       if (how === "acquired in a step") await job.step("take", async () => void await titan.acquire("account"))
       const reply = job.waitFor("reply")
       await titan.clock.sleep(5000)
@@ -102,7 +102,7 @@ describe("a job that holds a lock", () => {
 
   it("causes no unhandled rejection if it awaits a refused wait later", async () => {
     const { jobs, titan } = await start()
-    void jobs.work((_, job) =>
+    void jobs.workflow((_, job) =>
       titan.lock("account", async () => {
         const reply = job.waitFor("reply")
         // Node reports unhandled rejections between two turns of its event loop.
@@ -120,7 +120,7 @@ describe("a job that holds a lock", () => {
 
   it("stays for the lock of a second wait in the same run", async () => {
     const { advance, jobs, titan } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       for (const name of ["first", "second"]) {
         const waiting = job.sleep(name, "10 seconds")
         await titan.lock("account", () => waiting)
@@ -136,7 +136,7 @@ describe("a job that holds a lock", () => {
     const takeInTurn = async () => {
       for (let i = 0; i < 10; i++) await titan.lock("account", () => titan.clock.sleep(5000))
     }
-    void jobs.work((_, job) => Promise.all([takeInTurn(), titan.barrier("start", 2), job.waitFor("reply")]))
+    void jobs.workflow((_, job) => Promise.all([takeInTurn(), titan.barrier("start", 2), job.waitFor("reply")]))
     await jobs.add(1, { id: "a" })
     await advance("15 seconds")
     assert.deepStrictEqual([(await jobs.get("a"))?.state, warnings], ["delayed", []])
@@ -144,7 +144,7 @@ describe("a job that holds a lock", () => {
 
   it("leaves at the release, although a step's lease and an election go on", async () => {
     const { advance, jobs, titan, warnings } = await startWithWarnings()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       void titan.elect("boss", ({ signal }) => titan.lock("desk", () => once(signal, "abort")))
       await job.step("register", async () => (await titan.lease({ ttl: "1 minute" })).id)
       await Promise.all([titan.lock("account", () => titan.clock.sleep("20 seconds")), job.waitFor("reply")])
@@ -158,9 +158,9 @@ describe("a job that holds a lock", () => {
     const { advance, jobs, titan } = await start()
     const tasks: Array<() => void> = []
     const other = titan.queue("other")
-    void jobs.work(() =>
+    void jobs.workflow(() =>
       titan.lock("account", async () => {
-        void other.work(async (_, job) => {
+        void other.workflow(async (_, job) => {
           await job.step("own", () => 1)
           return new Promise((resolve) => tasks.push(() => resolve(job.step("called by the holder", () => 2))))
         })

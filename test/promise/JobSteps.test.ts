@@ -1,13 +1,14 @@
 /** The steps of jobs, with promises and in simulated time. */
-import { assert, describe, expectTypeOf, it } from "vitest"
+import { assert, describe, expectTypeOf, it, onTestFinished } from "vitest"
 import { errorLines } from "../../src/features/queue/model/AttemptErrors.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, start } from "./jobCluster.ts"
 
 describe("a step", () => {
   it("does not run again after it has finished, and keeps its key until then", async () => {
     const { advance, jobs, leftKeys, seen } = await start()
     const keys: Array<string> = []
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const paid = await job.step("charge", () => ({ at: new Date(seen.push("charge")) }))
       await job.step("email", ({ key }) => {
         if (keys.push(key) < 3) throw new Error("no connection")
@@ -16,7 +17,7 @@ describe("a step", () => {
     })
     await jobs.add(1, { id: "a", keep: 0 })
     await advance("1 minute")
-    assert.deepStrictEqual(seen, ["charge", { at: "1970-01-01T00:00:00.001Z" }, 3])
+    assert.deepStrictEqual(seen, ["charge", { at: "1970-01-01T00:00:00.001Z" }, 1])
     assert.deepStrictEqual(await leftKeys(), [])
     await jobs.add(1, { id: "a", keep: 0 })
     await advance("1 second")
@@ -25,7 +26,7 @@ describe("a step", () => {
 
   it("fails its job for good if its name is repeated, or its result can't be stored", async () => {
     const { jobs } = await start()
-    void jobs.work(async (kind, job) => {
+    void jobs.workflow(async (kind, job) => {
       await job.step("a", () => kind === "map" ? new Map() : kind === "large" ? "x".repeat(9 << 20) : 1)
       await job.sleep(kind === "twice" ? "a" : "", 1)
     })
@@ -37,7 +38,7 @@ describe("a step", () => {
 
   it("is named in the error of its job, unless the work has thrown another one", async () => {
     const { advance, jobs } = await start()
-    void jobs.work((isReplaced, job) =>
+    void jobs.workflow((isReplaced, job) =>
       job.step("pay", () => job.step("charge", () => Promise.reject(new Error("declined")))).catch((error) => {
         throw isReplaced ? new Error("unpaid") : error
       })
@@ -55,7 +56,7 @@ describe("a step", () => {
 
   it("is named once in an error that has only fields", async () => {
     const { jobs } = await start()
-    void jobs.work((_, job) => job.step("mail", () => Promise.reject(Object.assign(new Error(), { code: 552 }))))
+    void jobs.workflow((_, job) => job.step("mail", () => Promise.reject(Object.assign(new Error(), { code: 552 }))))
     assert.strictEqual(
       await failure(jobs.run(1, { id: "a", attempts: 1 })),
       "JobFailed: job \"a\" of queue \"jobs\" has failed in step \"mail\" after 1 attempt: Error: {\"code\":552}"
@@ -65,7 +66,7 @@ describe("a step", () => {
   it("returns the JSON of its result in the first run too, and has that type", async () => {
     type Tree = Date | Array<Tree>
     const { jobs } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const result = await job.step("a", () => ({ at: new Date(0), pair: [1, new Date(0)] as const, tree: [] as Tree }))
       expectTypeOf(result.pair).toEqualTypeOf<readonly [1, string]>()
       return result.at.slice(0, 4)
@@ -74,6 +75,7 @@ describe("a step", () => {
   })
 
   it("stores nothing after its worker has lost the job, and spares the worker's next job", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, leftKeys, seen, titan } = await start()
     void jobs.work(async (ms, job) => {
       seen.push(await failure(job.step("slow", () => titan.clock.sleep(ms))))
@@ -88,7 +90,7 @@ describe("a step", () => {
 
   it("goes with a job that is removed, however many it has", async () => {
     const { advance, jobs, leftKeys } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       for (let i = 0; i < 40; i++) await job.step(`part ${i}`, () => i)
       await job.waitFor("never")
     })
@@ -103,7 +105,7 @@ describe("a step", () => {
   it("commits a transaction together with its record", { tags: "slow" }, async () => {
     const { jobs, titan } = await start({ databases: { shop: { migrations: { "1_t": "create table t (n)" } } } })
     const shop = titan.database("shop")
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const { changes } = await job.transaction("book", shop, (tx) => tx.run("insert into t values (?)", [job.attempt]))
       if (job.attempt === 1) throw new Error("no connection")
       return changes
@@ -116,7 +118,7 @@ describe("a step", () => {
 describe("a job that waits", () => {
   it("holds no worker, uses no attempt, and runs no finally block", async () => {
     const { advance, jobs, seen } = await start()
-    void jobs.work(async (name, job) => {
+    void jobs.workflow(async (name, job) => {
       try {
         if (name === "sleeper") await job.sleep("settle", "3 days")
       } finally {
@@ -146,7 +148,7 @@ describe("a job that waits", () => {
       [await jobs.send("early", "shipped", 1), await jobs.send("early", "shipped", 9)],
       [true, false]
     )
-    void jobs.work(async (id, job) => {
+    void jobs.workflow(async (id, job) => {
       const parcel = await job.waitFor("shipped", { timeout: "14 days" })
       await job.step("note", () => seen.push([id, parcel]))
       await job.sleep("settle", "3 days")
@@ -166,7 +168,7 @@ describe("a job that waits", () => {
 
   it("misses no message that comes while it leaves its worker", async () => {
     const { advance, jobs, seen, titan } = await start({ size: 3 })
-    void jobs.work(async (_, job) => void seen.push(await job.waitFor("go")))
+    void jobs.workflow(async (_, job) => void seen.push(await job.waitFor("go")))
     for (let ms = 0; ms < 40; ms++) {
       const { id } = await jobs.add(ms)
       await Promise.all([titan.clock.sleep(ms).then(() => jobs.send(id, "go", ms)), advance(500)])
@@ -176,7 +178,7 @@ describe("a job that waits", () => {
 
   it("lets parallel steps finish first, and is not held by the loser of a race", async () => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const slow = job.step("slow", () => titan.clock.sleep("5 seconds").then(() => seen.push("slow")))
       await Promise.all([job.sleep("nap", "1 hour"), slow])
       const answer = await Promise.race([job.waitFor("yes"), job.waitFor("no")])
@@ -199,7 +201,7 @@ describe("the children of a running job", () => {
       seen.push(n)
       return 2 * n
     })
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const first = await job.waitForChildren(
         "first",
         Array.from({ length: 40 }, (_, payload) => ({ payload, queue: "parts" }))
@@ -217,7 +219,7 @@ describe("the children of a running job", () => {
 
   it("go when their parent is cancelled", async () => {
     const { advance, jobs, leftKeys } = await start()
-    void jobs.work((_, job) => job.waitForChildren("all", [{ payload: 1, queue: "parts" }]))
+    void jobs.workflow((_, job) => job.waitForChildren("all", [{ payload: 1, queue: "parts" }]))
     await jobs.add(1, { id: "a" })
     await advance("1 second")
     assert.deepInclude((await jobs.get("a"))?.children?.[0], { queue: "parts", state: "waiting" })

@@ -1,6 +1,7 @@
 /** Deployments that change the code of a job while it waits. */
-import { assert, describe, it } from "vitest"
+import { assert, beforeAll, describe, it } from "vitest"
 import type { WorkflowJob } from "../../src/promise.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { start } from "./jobCluster.ts"
 
 type Handler = (job: WorkflowJob, step: (name: string) => Promise<unknown>) => unknown
@@ -38,6 +39,8 @@ const inTurn = (...names: ReadonlyArray<string>): Handler => async (job, step) =
 }
 
 const end = "the end of the handler"
+
+beforeAll(allowStepsInWork)
 
 describe("a workflow that leaves its history", () => {
   it.each<[string, Handler, string, string]>([
@@ -145,10 +148,8 @@ describe("job.patched", () => {
 
 describe("a job of work", () => {
   it("moves to workflow with its lone sleeps and transactions, and its caught errors", async () => {
-    const lines: Array<string> = []
-    const log = (line: unknown) => lines.push(JSON.stringify(line))
     const databases = { shop: { migrations: { "1_t": "create table t (n)" } } }
-    const { deploy, finish, seen, stuck, titan } = await startJob({ databases, logLevel: "info", log })
+    const { deploy, finish, seen, stuck, titan } = await startJob({ databases })
     const handler = (last: string): Handler => async (job, step) => {
       const book = (name: string) => job.transaction(name, titan.database("shop"), () => void seen.push(name))
       await job.sleep("pause", 1000)
@@ -163,7 +164,6 @@ describe("a job of work", () => {
     await deploy(handler("book"))
     await finish()
     assert.deepStrictEqual(seen, ["inner", "invoice", "book"])
-    assert.lengthOf(lines.filter((line) => line.includes("with queue.workflow")), 1)
   })
 })
 

@@ -18,7 +18,7 @@ const startParts = async () => {
 describe("a child of a step that fails", () => {
   it.each(["wait", "fail", "continue"] as const)("harms no job above it after losing a race (%s)", async (mode) => {
     const { advance, jobs } = await startParts()
-    void jobs.work(async (name, job) => {
+    void jobs.workflow(async (name, job) => {
       if (name === "root") return job.children
       await Promise.race([job.waitForChildren("first", [bad]), job.sleep("limit", "1 second")])
       return job.waitFor("go")
@@ -36,7 +36,7 @@ describe("a child of a step that fails", () => {
 
   it("is named by `run` and in lists if it holds up its parent, unlike the loser of a race", async () => {
     const { advance, jobs } = await startParts()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await Promise.race([job.waitForChildren("first", [{ ...bad, id: "loser" }]), job.sleep("limit", "1 second")])
       return job.waitForChildren("second", [{ ...bad, id: "needed" }])
     })
@@ -50,7 +50,7 @@ describe("a child of a step that fails", () => {
 
   it.each(["adds", "root"])("is reported at once by the run of %s, which goes on after the retry", async (top) => {
     const { advance, failing, jobs, seen, titan } = await startParts()
-    void jobs.work((name, job) => job.waitForChildren("all", [name === "root" ? { payload: "adds" } : bad]))
+    void jobs.workflow((name, job) => job.waitForChildren("all", [name === "root" ? { payload: "adds" } : bad]))
     void failure(jobs.run(top, { id: "a" })).then((text) => seen.push(text))
     await advance("3 seconds")
     assert.match(String(seen), /of queue "parts" has failed after 1 attempt: Error: no paper/)
@@ -61,7 +61,7 @@ describe("a child of a step that fails", () => {
 
   it.each(["retry", "remove"] as const)("holds up its parent no more after `%s`, beside a loser", async (mend) => {
     const { advance, failing, jobs, titan } = await startParts()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await Promise.race([job.waitForChildren("first", [bad]), job.sleep("limit", "1 second")])
       return job.waitForChildren("second", [{ ...bad, id: "b" }, { queue: "late", payload: 1 }])
     })
@@ -75,7 +75,7 @@ describe("a child of a step that fails", () => {
 
   it("fails its step with its error, also if the work awaits that later", async () => {
     const { jobs } = await startParts()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const parts = job.waitForChildren("all", [bad])
       await job.sleep("first", "5 seconds")
       return parts
@@ -91,7 +91,7 @@ describe("a child of a step that fails", () => {
 describe("children that add children", () => {
   it("have 32 levels, together with the flow that has begun them", { tags: "long/limits" }, async () => {
     const { jobs, seen } = await start()
-    void jobs.work((
+    void jobs.workflow((
       level,
       job
     ) => {
@@ -102,4 +102,24 @@ describe("children that add children", () => {
     assert.match(text, /after 1 attempt: .*a flow has at most 32 levels/)
     assert.strictEqual(Math.max(...seen as Array<number>), 32)
   })
+})
+
+describe("a removed child", () => {
+  it.each(["wait", "continue"] as const)(
+    "fails waitForChildren unless the job may continue: %s",
+    async (onChildFailure) => {
+      const { advance, jobs, seen, titan } = await start()
+      void jobs.workflow(async (_, job) => {
+        const parts = job.waitForChildren("parts", [{ queue: "parts", payload: 1 }])
+        const outcome = await parts.then(([result]) => String(result), (error: Error) => error.message)
+        await job.sleep("settle", "1 minute")
+        seen.push(outcome)
+      })
+      await jobs.add(1, { onChildFailure })
+      await advance("2 seconds")
+      await titan.queue("parts").drain()
+      await advance("2 minutes")
+      assert.match(seen.join(), onChildFailure === "wait" ? /^the child job .* was removed/ : /^undefined$/)
+    }
+  )
 })

@@ -1,7 +1,8 @@
 /** Errors of steps in the history of a job, and steps with their own attempts. */
 import * as Data from "effect/Data"
-import { assert, describe, it } from "vitest"
+import { assert, beforeAll, describe, it } from "vitest"
 import { RetryLater, Unrecoverable } from "../../src/promise.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, start, startWithWarnings } from "./jobCluster.ts"
 
 class CardError extends Error {
@@ -11,6 +12,8 @@ class CardError extends Error {
 class Declined extends Data.TaggedError("Declined") {}
 
 const decline = (seen: Array<unknown>) => () => Promise.reject(new CardError(`try ${seen.push("card")}`))
+
+beforeAll(allowStepsInWork)
 
 describe("an error that the work catches", () => {
   it("is the same after a wait and after another step's failure, and is shown in its place", async () => {

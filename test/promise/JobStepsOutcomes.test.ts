@@ -1,7 +1,8 @@
 /** The outcomes that a handler gets from its calls, and those that it must never get. */
 import { setImmediate } from "node:timers/promises"
-import { assert, describe, it, onTestFinished } from "vitest"
+import { assert, beforeAll, describe, it, onTestFinished } from "vitest"
 import { RetryLater, type WorkflowJob } from "../../src/promise.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, inTurns, start, startWithWarnings } from "./jobCluster.ts"
 
 class CardError extends Error {
@@ -9,6 +10,8 @@ class CardError extends Error {
 }
 
 const decline = (seen: Array<unknown>) => () => Promise.reject(new CardError(`try ${seen.push("card")}`))
+
+beforeAll(allowStepsInWork)
 
 describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
   it.each(["bigint", "large", "inner"])("fails past its `catch` if a result can't be stored: %s", async (kind) => {

@@ -1,14 +1,15 @@
 /** Steps that overlap, contain each other or outlast their attempt, and jobs that run again. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { EventEmitter, once } from "node:events"
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, start } from "./jobCluster.ts"
 
 describe("a race of steps", () => {
   it("keeps its winner in later runs, when the loser has ended too", async () => {
     const { advance, jobs, seen, titan } = await start()
     void titan.queue("parts").work(() => 1)
-    void jobs.work(async (kind, job) => {
+    void jobs.workflow(async (kind, job) => {
       const deadline = () => job.sleep("deadline", "10 seconds").then(() => "late")
       const rivals = {
         message: () => [job.waitFor("yes"), deadline()],
@@ -32,7 +33,7 @@ describe("a race of steps", () => {
     const { advance, jobs } = await start()
     const winners = new Map<string, Set<string>>()
     const together = new EventEmitter()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const rivals = ["b", "a"].map((name) => job.step(name, () => once(together, "go").then(() => name)))
       winners.set(job.id, (winners.get(job.id) ?? new Set()).add(await Promise.race(rivals)))
       await job.sleep("settle", "1 minute")
@@ -47,7 +48,7 @@ describe("a race of steps", () => {
   it("lets later children wake their job, although those that have lost never end", async () => {
     const { advance, jobs, seen, titan } = await start()
     void titan.queue("fallback").work(() => titan.clock.sleep("1 minute").then(() => "second"))
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await Promise.race([job.waitForChildren("first", [{ queue: "idle", payload: 1 }]), job.sleep("limit", "1 hour")])
       seen.push(...await job.waitForChildren("second", [{ queue: "fallback", payload: 1 }]))
     })
@@ -60,7 +61,7 @@ describe("a race of steps", () => {
     const lines: Array<unknown> = []
     const { advance, jobs, seen, titan } = await start({ log: (line) => void lines.push(line) })
     const slow = () => titan.clock.sleep("5 seconds")
-    void jobs.work(async (kind, job) => {
+    void jobs.workflow(async (kind, job) => {
       await Promise.race([job.waitFor("never"), kind === "rival" ? slow() : job.step("quick", () => 1).then(slow)])
       if (kind !== "rival") await slow()
       if (kind === "returns") return
@@ -87,7 +88,7 @@ describe("a race of steps", () => {
 describe("slow work beside a wait", () => {
   it("lets its job leave before the time limit, unless it needs longer itself", async () => {
     const { advance, jobs, titan } = await start()
-    void jobs.work(async (ms, job) => {
+    void jobs.workflow(async (ms, job) => {
       await Promise.race([job.waitFor("never"), titan.clock.sleep(ms)])
       await job.sleep("settle", "1 hour")
     }, { concurrency: 2, timeLimit: "20 seconds", attempts: 1 })
@@ -99,7 +100,7 @@ describe("slow work beside a wait", () => {
 
   it("wakes neither a job that a later run has taken further, nor a later job with its id", async () => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work(async (isFirst, job) => {
+    void jobs.workflow(async (isFirst, job) => {
       seen.push(job.id)
       await Promise.race([job.waitFor("yes"), ...isFirst ? [titan.clock.sleep("20 seconds")] : []])
       await job.sleep("settle", "1 hour")
@@ -116,6 +117,7 @@ describe("slow work beside a wait", () => {
 
 describe("a step beside others", () => {
   it("is stored although another one fails the attempt, and never runs beside itself", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, seen, titan } = await start()
     void jobs.work((ms, job) =>
       Promise.all([
@@ -135,7 +137,7 @@ describe("a step beside others", () => {
 
   it("causes no unhandled rejection if its attempt ends before the work awaits it", async () => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work(async (isStuck, job) => {
+    void jobs.workflow(async (isStuck, job) => {
       void job.step("forgotten", () => titan.clock.sleep("5 seconds").then(() => seen.push(isStuck)))
       void job.sleep("forgotten too", "1 hour")
       const answer = job.waitFor("answer")
@@ -151,7 +153,7 @@ describe("the work of a step", () => {
   it("has the asynchronous context of its caller", async () => {
     const { advance, jobs, seen } = await start()
     const request = new AsyncLocalStorage<number>()
-    void jobs.work((n, job) => request.run(n, () => job.step("a", () => seen.push([n, request.getStore()]))), {
+    void jobs.workflow((n, job) => request.run(n, () => job.step("a", () => seen.push([n, request.getStore()]))), {
       concurrency: 2
     })
     await jobs.addMany([{ payload: 1 }, { payload: 2 }])
@@ -161,7 +163,7 @@ describe("the work of a step", () => {
 
   it("can have steps, but can't wait", async () => {
     const { jobs } = await start()
-    void jobs.work((waits, job) =>
+    void jobs.workflow((waits, job) =>
       job.step<unknown>("outer", () => waits ? job.sleep("nap", "3 days") : job.step("in", () => 7))
     )
     assert.strictEqual(await jobs.run(false), 7)
@@ -172,7 +174,7 @@ describe("the work of a step", () => {
 describe("a step with wrong arguments", () => {
   it("says what it takes", async () => {
     const { jobs } = await start()
-    void jobs.work(([method, ...given], job) => Reflect.apply(Reflect.get(job, method), job, given))
+    void jobs.workflow(([method, ...given], job) => Reflect.apply(Reflect.get(job, method), job, given))
     assert.include(await failure(jobs.run(["sleep", "3 days"])), "sleep takes a name and a time")
     assert.include(await failure(jobs.run(["waitFor", "a", "1 hour"])), "must be an object")
     assert.include(await failure(jobs.run(["transaction", "a", "shop"])), "write job.transaction(")
@@ -181,6 +183,7 @@ describe("a step with wrong arguments", () => {
 
 describe("a job that runs again", () => {
   it("keeps its steps after `retry` if it has failed, and begins anew if it has completed", async () => {
+    onTestFinished(allowStepsInWork())
     const { jobs, seen, titan } = await start()
     void titan.queue("parts").work(() => seen.push("child"))
     let isBroken = true
@@ -199,6 +202,7 @@ describe("a job that runs again", () => {
   })
 
   it("runs only the new steps of a deployment that adds, removes and reorders them", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, seen } = await start()
     let names = ["a", "b", "c"]
     void jobs.work(async (_, job) => {

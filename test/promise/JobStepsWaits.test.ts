@@ -1,23 +1,27 @@
 /** Dates, messages in a loop, logs and clean-ups of jobs that wait. */
 import { once } from "node:events"
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, start, startWithWarnings } from "./jobCluster.ts"
 
 describe("the time of a wait", () => {
   it("can be a date, or lie in the past", async () => {
-    const { advance, jobs, seen, titan } = await start()
+    const { advance, jobs, titan } = await start()
     const atMs = titan.clock.now() + 3_600_000
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await job.sleep("past", -5)
       await job.sleep("date", new Date(atMs))
       await job.waitFor("answer", { timeout: atMs + 60_000 - titan.clock.now() })
-      seen.push(await failure(job.sleep("invalid", new Date(Number.NaN))))
+      await job.sleep("invalid", new Date(Number.NaN))
     })
     await jobs.add(1, { id: "a" })
     await advance("59 minutes")
     assert.deepStrictEqual((await jobs.get("a"))?.at, new Date(atMs))
     await advance("3 minutes")
-    assert.match(seen.join(), /^Unrecoverable: the time to sleep must be a duration.* is an invalid Date/)
+    assert.match(
+      (await jobs.get("a"))?.error ?? "",
+      /^Unrecoverable: the time to sleep must be a duration.* is an invalid Date/
+    )
   })
 })
 
@@ -27,7 +31,7 @@ describe("messages of one name", () => {
     const send = (text: string, key?: string) => jobs.send("a", "item", text, { key })
     await jobs.add(1, { id: "a" })
     const early = [await send("tea"), await send("tea"), await send("milk", "m"), await send("milk", "m")]
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       const items: Array<unknown> = []
       while (items.length < 5) items.push(await job.waitFor("item", { timeout: "1 hour" }) ?? "none")
       return items
@@ -49,7 +53,7 @@ describe("a replay", () => {
   it("repeats no line of the log, and keeps new and equal ones", async () => {
     const { jobs } = await start()
     let runs = 0
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await job.log("begins")
       if (++runs === 3) await job.log("news")
       for (let round = 0; round < 2; round++) {
@@ -80,6 +84,7 @@ describe("a replay", () => {
   })
 
   it("lets a timer of the work win against a step again", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, seen, titan } = await start()
     void jobs.work(async (_, job) => {
       const slow = job.step("slow", () => titan.clock.sleep("8 seconds").then(() => "step"))
@@ -93,6 +98,7 @@ describe("a replay", () => {
   })
 
   it("warns once of steps that a deployment has removed from a loop", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, warnings } = await startWithWarnings()
     let names = ["gone", "kept"]
     void jobs.work(async (_, job) => {
@@ -112,7 +118,7 @@ describe("a replay", () => {
 describe("the clean-ups of a run", () => {
   it("run in reverse order at a wait, a failure and the end, although one fails", async () => {
     const { jobs, seen, warnings } = await startWithWarnings()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       job.defer(() => seen.push("first"))
       job.defer(() => job.step("forbidden", () => seen.push("step")))
       job.defer(async () => seen.push("last"))
@@ -126,7 +132,7 @@ describe("the clean-ups of a run", () => {
 
   it.each(["fails", "completes", "is cancelled"])("wait for a running step if the job %s", async (end) => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       job.defer(() => seen.push("clean-up"))
       const stopped = end === "completes" ? titan.clock.sleep("50 seconds") : once(job.signal, "abort")
       const slow = job.step("slow", () => stopped.then(() => seen.push("step")))

@@ -1,7 +1,8 @@
 /** The order of the jobs of one debounce key, and `maxDelay`, in simulated time. */
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
 import { Unrecoverable } from "../../src/promise.ts"
 import { Draws } from "../../src/testing/Draws.ts"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { failure, start } from "./jobCluster.ts"
 
 const debounce = "user/7"
@@ -9,7 +10,7 @@ const debounce = "user/7"
 /** Starts a worker whose jobs take 10 seconds, and then do what their payload says. */
 const startWorking = async () => {
   const all = await start()
-  void all.jobs.work(async (text, job) => {
+  void all.jobs.workflow(async (text, job) => {
     if (text === "sleeps") await job.sleep("a", "5 seconds")
     all.seen.push(text)
     await all.titan.clock.sleep("10 seconds")
@@ -85,6 +86,7 @@ describe("a debounced job", () => {
     ["is replaced by a newer one", ["old", "new"]],
     ["goes on without a newer one", ["old", "old"]]
   ])("that pauses between the attempts of a step %s", async (_, expected) => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs, seen } = await start()
     void jobs.work(async (text, job) => {
       await job.log("begun")

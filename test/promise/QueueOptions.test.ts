@@ -89,7 +89,7 @@ describe("a failed child", () => {
   const startFlows = async () => {
     const all = await start()
     const failing = new Set(["bad"])
-    void all.jobs.work((name, job) => {
+    void all.jobs.workflow((name, job) => {
       if (failing.has(name)) throw new Unrecoverable("no")
       return name === "adds"
         ? job.waitForChildren("all", [{ payload: "bad" }, { payload: "good" }])
@@ -151,7 +151,7 @@ describe("the children that a running job has added", () => {
 
   it("go with it, although its id is used again at once", async () => {
     const { advance, jobs } = await start()
-    void jobs.work((name, job) =>
+    void jobs.workflow((name, job) =>
       name === "quick" ? name : job.waitForChildren("all", name === "first" ? slow(300) : [{ payload: "quick" }])
     )
     await jobs.add("first", { id: "a" })
@@ -165,7 +165,7 @@ describe("the children that a running job has added", () => {
 
   it("are removed if it completes without them, and its own parent gets its result", async () => {
     const { jobs, leftKeys } = await start()
-    void jobs.work((name, job) =>
+    void jobs.workflow((name, job) =>
       name === "root"
         ? job.children
         : Promise.race([job.waitForChildren("all", slow(1)), job.sleep("limit", "10 seconds").then(() => "late")])
@@ -179,7 +179,7 @@ describe("the children that a running job has added", () => {
 describe("a job that sleeps", () => {
   const startSleeping = async () => {
     const all = await start()
-    void all.jobs.work(async (_, job) => {
+    void all.jobs.workflow(async (_, job) => {
       for (let i = 0; i < 20; i++) await job.step(`step ${i}`, () => i)
       await job.sleep("rest", "1 hour")
     })

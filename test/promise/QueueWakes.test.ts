@@ -8,7 +8,7 @@ describe("a woken job", () => {
   it.each([undefined, "g"])("goes on after urgent jobs and before newer ones, in group %s", async (group) => {
     const { advance, jobs, seen, titan } = await start()
     void titan.queue("parts").work(() => titan.clock.sleep("20 seconds"))
-    void jobs.work(async (kind, job) => {
+    void jobs.workflow(async (kind, job) => {
       if (kind === "timer") await job.sleep("a", "30 seconds")
       if (kind === "message") await job.waitFor("a")
       if (kind === "child") await job.waitForChildren("a", [{ queue: "parts", payload: 1 }])
@@ -28,7 +28,7 @@ describe("a woken job", () => {
 
   it("does not count for the rate of its group, but its next attempt does", async () => {
     const { advance, jobs, seen } = await start()
-    void jobs.work(async (name, job) => {
+    void jobs.workflow(async (name, job) => {
       for (const step of ["a", "b"]) await job.sleep(step, "2 seconds")
       if (seen.push(name) === 1) throw new Error("once")
     }, { groupRate: { jobs: 1, per: "1 minute" } })
@@ -48,7 +48,7 @@ describe("the running descendants of a job", () => {
     ] as const
   )("%s", async (_, end, expected) => {
     const { advance, jobs, leftKeys, seen, titan } = await start()
-    void titan.queue("mails").work(async (kind, job) => {
+    void titan.queue("mails").workflow(async (kind, job) => {
       if (kind === "parent") return job.waitForChildren("all", [{ payload: "leaf", group: "g" }])
       job.signal.addEventListener("abort", () => seen.push(job.signal.reason.name))
       await job.step("render", () => titan.clock.sleep("1 minute"))

@@ -22,11 +22,11 @@ describe("a lock that a step has kept", () => {
       await job.waitFor("go")
       if (end === "failed") throw new Error("declined")
     }
-    void jobs.work(work, { signal: first.signal })
+    void jobs.workflow(work, { signal: first.signal })
     await jobs.add(1, { id: "a", attempts: 1, keep: 0 })
     await advance("10 seconds")
     first.abort()
-    void jobs.work(work)
+    void jobs.workflow(work)
     await advance("1 minute")
     assert.deepStrictEqual([await holders(titan), seen], [1, []])
     if (end === "completed" || end === "failed") await jobs.send("a", "go")
@@ -38,7 +38,7 @@ describe("a lock that a step has kept", () => {
 
   it("outlasts a failed attempt, but not the job", async () => {
     const { advance, jobs, titan } = await start()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await job.step("take", async () => void await titan.acquire("account"))
       if (job.attempt === 1) throw new Error("declined")
       await job.sleep("settle", "1 minute")
@@ -57,7 +57,7 @@ describe("a kept lock, with a step that outlasts the job,", () => {
     async (way) => {
       const { advance, jobs, titan } = await start()
       let signal: AbortSignal | undefined
-      void jobs.work(async (_, job) => {
+      void jobs.workflow(async (_, job) => {
         await job.step("take", async () => void (signal = (await titan.acquire("account")).signal))
         const reply = job.waitFor("reply")
         const slow = job.step("slow", async () => {
@@ -92,7 +92,7 @@ describe("a lock whose holder awaits the loser of a race", () => {
 
   it.each(Object.entries(ways))("is released without running more of the work: %s", async (_, way) => {
     const { advance, jobs, seen, titan } = await start()
-    void jobs.work((_, job) => {
+    void jobs.workflow((_, job) => {
       const locked = way(titan, job.waitFor("reply").then(String)).finally(() => seen.push("finally"))
       return Promise.race([locked, job.step("slow", () => titan.clock.sleep("20 seconds"))])
     })
@@ -108,7 +108,7 @@ describe("the end of a job releases no lock", () => {
   it.each(["its own work", "work after a step", "a running step"])("that %s still needs", async (user) => {
     const { advance, jobs, titan } = await start()
     const slowly = () => titan.clock.sleep("1 minute")
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       if (user === "a running step") await job.step("take", async () => void await titan.acquire("account"))
       const before = user === "work after a step" ? job.step("before", () => titan.clock.sleep(500)) : undefined
       const slow = user === "a running step"
@@ -128,7 +128,7 @@ describe("the end of a job", () => {
   it("keeps a lock that other code took in the async context of a finished step", async () => {
     const { advance, jobs, titan } = await start()
     let inStep = AsyncLocalStorage.snapshot()
-    void jobs.work(async (_, job) => {
+    void jobs.workflow(async (_, job) => {
       await job.step("limited", () => void (inStep = AsyncLocalStorage.snapshot()))
       await job.sleep("settle", "10 seconds")
     })

@@ -6,6 +6,7 @@
  */
 import assert from "node:assert"
 import { parseArgs } from "node:util"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { allFeatures, featuresOf } from "./generate.ts"
 import { report, search, shrink } from "./search.ts"
 
@@ -29,6 +30,8 @@ assert(features.length + without.length === allFeatures.length, `--without takes
 assert(apis.length > 0, "--api takes promise or effect")
 assert(entries.length > 0, "--entry takes work or workflow")
 assert(end > first, "--first and --seeds take positive numbers")
+
+allowStepsInWork()
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 

@@ -3,7 +3,8 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
+import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"
 import { featuresOf } from "./generate.ts"
 import { checkOperators } from "./operators.ts"
 import { report, search, shrink } from "./search.ts"
@@ -29,6 +30,8 @@ const check = async (subject: Subject, seed: number): Promise<void> => {
   const finding = await search(subject, seed, featuresOf(subject.entry), 1)
   if (finding !== undefined) assert.fail(report(await shrink(finding)))
 }
+
+beforeAll(allowStepsInWork)
 
 describe.each(["promise", "effect"] as const)("a job of the %s API behaves like its plain run", (api) => {
   it.each(Object.entries(seedsOfWork))("in work, with %s (seed %i)", (_, seed) => check({ entry: "work", api }, seed))

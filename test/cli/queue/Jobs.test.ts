@@ -149,7 +149,7 @@ describe("titan queue send", () => {
       const watch = yield* Titan.start(["queue", "watch", "orders", "--endpoint", url])
       yield* watch.printed(/watching the jobs/)
       const orders = client.queue("orders")
-      void orders.work(async (_, job) => {
+      void orders.workflow(async (_, job) => {
         await job.step("a\u001b[2J", () => "x".repeat(5000))
         return [await job.waitFor("shipped"), await job.waitFor("paid", { timeout: "1h" })]
       })
@@ -184,7 +184,7 @@ describe("titan queue retry-step", () => {
       yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
       const carts = client.queue("carts")
       let charges = 0
-      void carts.work(async (_, job) => {
+      void carts.workflow(async (_, job) => {
         await job.step("card", () => assert.isAbove(++charges, 1), { attempts: 1 }).catch(async (error) => {
           await job.step("alert", () => {})
           throw error

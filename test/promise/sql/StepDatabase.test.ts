@@ -24,10 +24,10 @@ let queues = 0
 
 type Handler = (job: Steps & { readonly attempt: number }) => Promise<unknown>
 
-const runnerOf = (method: "work" | "workflow") => async (handler: Handler): Promise<unknown> => {
+const runJob = async (handler: Handler): Promise<unknown> => {
   const jobs = server.titan.queue(`jobs-${++queues}`)
   const controller = new AbortController()
-  const working = jobs[method]((_, job) => handler(job), { signal: controller.signal })
+  const working = jobs.workflow((_, job) => handler(job), { signal: controller.signal })
   try {
     return await jobs.run(1, { attempts: 2, backoff: 1 })
   } finally {
@@ -52,8 +52,7 @@ const withDrizzle: Book = (job, names) =>
     return tx.query.orders.findMany()
   })
 
-describe.each(["workflow", "work"] as const)("job.transaction in %s", { concurrent: false }, (method) => {
-  const runJob = runnerOf(method)
+describe("job.transaction", { concurrent: false }, () => {
   const libraries = [["Kysely", withKysely], ["Drizzle", withDrizzle]] as const
 
   it.each(libraries)("with %s commits once, and replays its result", async (_, book) => {
@@ -86,7 +85,7 @@ describe.each(["workflow", "work"] as const)("job.transaction in %s", { concurre
   it("commits nothing if its body may have returned early because of the job's signal", async () => {
     const jobs = server.titan.queue(`jobs-${++queues}`)
     const controller = new AbortController()
-    const stopped = jobs[method]((_, job) =>
+    const stopped = jobs.workflow((_, job) =>
       job.transaction("book", server.shop, async (tx) => {
         await tx.execute("insert into orders values ('half')")
         const aborted = once(job.signal, "abort")

@@ -154,7 +154,7 @@ export const uses = {
 
   "a job that sleeps and waits for messages": Effect.fnUntraced(function*({ ms, name, note }: Use) {
     const queue = yield* queueOf(name)
-    yield* Effect.forkChild(queue.work(Effect.fnUntraced(function*(_, job) {
+    yield* Effect.forkChild(queue.workflow(Effect.fnUntraced(function*(_, job) {
       yield* job.sleep("nap", ms / 2)
       yield* job.step("wake", note("wakes"))
       yield* job.waitFor("sent")

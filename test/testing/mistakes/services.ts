@@ -55,7 +55,7 @@ const payments = (isRight: boolean): Service<Map<string | symbol, number>> => ({
   layer: (charges) =>
     Layer.effectDiscard(
       Effect.flatMap(orders, (queue) =>
-        Effect.forkScoped(queue.work(Effect.fnUntraced(function*(order, job) {
+        Effect.forkScoped(queue.workflow(Effect.fnUntraced(function*(order, job) {
           const charge = (key?: string) => Effect.sync(() => void charges.set(key ?? Symbol(), order))
           yield* isRight ? job.step("charge", ({ key }) => charge(key)) : charge()
           yield* job.step("ship", Effect.log("ships", order))

@@ -16,7 +16,7 @@ import { decodeEnd, decodeOutcome } from "../model/QueueRecords.ts"
 import type { Input } from "./adding/AddJob.ts"
 import * as Flows from "./adding/Flows.ts"
 import type { HeldJob } from "./HeldJobs.ts"
-import { named } from "./JobErrors.ts"
+import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import { inheritedFromStored } from "./OptionChecks.ts"
 import { type QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 
@@ -88,6 +88,24 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
   // which mark the children that have ended. So if those keys are all still there, no result was
   // missing either.
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
+})
+
+/**
+ * Returns the error for a job whose child in `range` was removed before it completed, or
+ * `undefined` if there is no such child. A job with `onChildFailure: "continue"` expects missing
+ * results, and gets no error.
+ */
+export const removalIn = Effect.fnUntraced(function*({ keys, store }: QueueClient, job: HeldJob, range: Range) {
+  if (job.header.options?.onChildFailure === "continue") return undefined
+  const removed = yield* store.scan(rangeIn(flowKeysOf({ queue: keys.name, id: job.id }).done, range)).pipe(
+    Stream.map(({ value }) => decodeChild(value)),
+    Stream.filter(({ state }) => state === "removed"),
+    Stream.runHead
+  )
+  if (Option.isNone(removed)) return undefined
+  const problem = `the child ${named(removed.value)} was removed or cancelled, so its result is missing; `
+    + "add the parent again, with onChildFailure: \"continue\" if it can do without that result"
+  return withoutStack(new Unrecoverable(problem))
 })
 
 /**

@@ -234,7 +234,10 @@ ErrorIdentity.share({
   Unrecoverable
 })
 
-/** The worker's schema refuses a job's payload. A worker with a newer schema may accept it. */
+/**
+ * This worker can't run the job, for example because its schema refuses the payload. A worker with
+ * newer code may accept it.
+ */
 export class Declined extends Unrecoverable {}
 
 ErrorIdentity.share({ Declined })

@@ -140,7 +140,10 @@ export interface JobQueue<A, B> {
   readonly run: (payload: A, options?: AddOptions) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Waits for the result of a job that has the option `keep`. */
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
-  /** Runs jobs until it is interrupted. */
+  /**
+   * Runs jobs until it is interrupted. Steps need `workflow`. A new job that calls one here is
+   * delayed, and fails after about an hour.
+   */
   readonly work: <E, R>(
     perform: (payload: A, job: Work.WorkflowJob) => Effect.Effect<B, E, R>,
     options?: WorkOptions

@@ -91,7 +91,7 @@ export const afterFailure = (
  * @since 0.3.0
  */
 export interface StepRetries {
-  /** The number of times that the step may fail, from 1 to 1,000. Default in `work`: 10. */
+  /** The number of times that the step may fail, from 1 to 1,000. */
   readonly attempts?: number | undefined
   /** The pause before each further attempt, written as for a job. */
   readonly backoff?: JobOptions["backoff"] | undefined

@@ -52,8 +52,9 @@ export interface JobOptions {
    */
   readonly keep?: Durations.Input | undefined
   /**
-   * Says what the job does if a child fails permanently: wait until the child is retried or
-   * removed, fail too, or continue without its result. Children inherit it. Default: "wait".
+   * Says what the job does if a child fails permanently: wait until the child is retried, fail
+   * too, or continue without its result. Children inherit it. Default: "wait". A child that is
+   * removed or cancelled fails the job, except with "continue".
    *
    * - "wait": `run` and `result` of the jobs above the child fail with its `JobFailed`. Retrying
    *   the parent does nothing.

@@ -1,8 +1,10 @@
 /** The fields of the errors of queues. */
-import { assert, it } from "vitest"
+import { assert, it, onTestFinished } from "vitest"
 import { start } from "../../../promise/jobCluster.ts"
+import { allowStepsInWork } from "./steps/olderWork.ts"
 
 it("JobFailed has a step only if the last attempt has failed in one", async () => {
+  onTestFinished(allowStepsInWork())
   const { advance, jobs } = await start()
   void jobs.work(async (attemptOfStep, job) => {
     if (job.attempt !== attemptOfStep) throw new Error("no connection")

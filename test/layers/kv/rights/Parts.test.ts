@@ -156,7 +156,7 @@ const features: Record<string, Feature> = {
         payload === 1
           ? Effect.andThen(job.waitFor("go"), job.waitForChildren("all", [{ payload: 2 }]))
           : Effect.succeed(payload)
-      yield* Effect.forkScoped(queue.work(perform, { totalConcurrency: 1, groupRate: { jobs: 1, per: 100 } }))
+      yield* Effect.forkScoped(queue.workflow(perform, { totalConcurrency: 1, groupRate: { jobs: 1, per: 100 } }))
       yield* Effect.delay(queue.send(id, "go", 1), 500)
       return String(yield* queue.result(id))
     }),

@@ -238,7 +238,7 @@ describe("GET /ui/queues/activity", () => {
     Effect.gen(function*() {
       const { get, queue, run } = yield* startQueue
       yield* run(queue.add("", { id: "a" }))
-      yield* inBackground(queue.work(Effect.fnUntraced(function*(_, job) {
+      yield* inBackground(queue.workflow(Effect.fnUntraced(function*(_, job) {
         yield* job.step("long", Effect.succeed("😀".repeat(5000)))
         yield* job.step("empty", Effect.void)
         const children = job.waitForChildren("parts", [{ payload: 1, queue: "other" }])

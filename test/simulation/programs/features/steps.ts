@@ -118,7 +118,7 @@ class StepsRun implements Session {
       const orders = yield* queueOf("orders")
       const parts = yield* queueOf("parts")
       const options = { ttl: 1500, concurrency: program.draws.pick([1, 2, 4]) }
-      yield* Effect.forkScoped(orders.work((_, job) => this.#perform(program, job), options))
+      yield* Effect.forkScoped(orders.workflow((_, job) => this.#perform(program, job), options))
       yield* Effect.forkScoped(
         parts.work((part, { id }) => this.#returns(`${part} child`, Effect.succeed(id)).pipe(Effect.as(part)), options)
       )

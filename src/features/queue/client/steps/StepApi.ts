@@ -144,9 +144,9 @@ export interface Steps {
    *
    * Children without `queue` run this handler. A failed child affects only this call, and not the
    * whole job. With `onChildFailure: "fail"`, the call fails. By default, the call keeps waiting
-   * until the child is retried or removed. Once the job waits for nothing else, `queue.run` and the
-   * job's field `error` report the child's failure. A job that completes removes its failed and
-   * waiting children.
+   * until the child is retried. A removed child fails the call, except with `"continue"`. Once the
+   * job waits for nothing else, `queue.run` and the job's field `error` report the child's failure.
+   * A job that completes removes its failed and waiting children.
    */
   readonly waitForChildren: (
     name: string,

@@ -54,7 +54,10 @@ export interface RunningJob {
    * false if the cluster considers this program dead, and another worker gets the job.
    */
   readonly isHeld: Txn.Condition
-  /** The results of the job's children, in their order. A removed child's result is `undefined`. */
+  /**
+   * The results of the job's children, in their order. With `onChildFailure: "continue"`, a child
+   * that has failed or was removed has `undefined`.
+   */
   readonly children: ReadonlyArray<unknown>
   /** Stores the job's progress, which others can read with `get`. It can be any JSON value. */
   readonly progress: (value: unknown) => Effect.Effect<void, KeyValueClient.WriteError>
@@ -193,6 +196,28 @@ const viewOf = (worker: QueueWorker, job: HeldJob, { reports, steps }: JobRun) =
 
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 
+/** Returns the results of the `count` children with which a job was added. */
+const resultsOfChildren = Effect.fnUntraced(
+  function*(queue: QueueClient, job: HeldJob, count: number, steps: () => JobSteps) {
+    const all = yield* Children.readFirst(queue.store, { queue: queue.keys.name, id: job.id }, count)
+    if (all === "missing") {
+      return yield* Effect.fail(
+        withoutStack(new Unrecoverable("the results of the children are gone; add the flow again"))
+      )
+    }
+    // Some children are still pending if this job failed because of one child, and was retried
+    // before the others ended. Wait for them.
+    if (all === "pending") return yield* steps().suspend([{ dueMs: timeMax, isForChildren: true }])
+    if (!all.includes(undefined)) return all
+    const { journal } = steps()
+    const removal = yield* journal.patiently(Children.removalIn(queue, job, { from: 0, count }))
+    if (removal === undefined) return all
+    // A job whose steps have begun without the result must finish them.
+    yield* journal.load
+    return journal.hasCalls ? all : yield* Effect.fail(removal)
+  }
+)
+
 /**
  * Runs one attempt of a job, and returns its outcome. If the worker stops and interrupts the
  * attempt, the attempt does not count.
@@ -222,14 +247,7 @@ const attempt = <A, B, E, R>(
     )
   const working = children === 0
     ? Effect.suspend(() => begin([]))
-    : Effect.flatMap(Children.readFirst(queue.store, { queue: queue.keys.name, id: job.id }, children), (all) => {
-      if (all === "missing") {
-        return Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
-      }
-      // Some children are still pending if this job failed because of one child, and was retried
-      // before the others ended. Wait for them.
-      return all === "pending" ? steps().suspend([{ dueMs: timeMax, isForChildren: true }]) : begin(all)
-    })
+    : Effect.flatMap(resultsOfChildren(queue, job, children, steps), begin)
   const guarded = rules.around<B, unknown, R>?.(steps(), working) ?? working
   const inTime = timeLimitMs === undefined ? guarded : Effect.timeoutOrElse(guarded, {
     duration: timeLimitMs,

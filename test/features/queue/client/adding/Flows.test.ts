@@ -102,10 +102,30 @@ describe("a flow", () => {
       assert.deepStrictEqual(yield* left, [])
     }))
 
-  it.effect("goes on without a child that was removed", () =>
+  it.effect.each([undefined, "wait", "fail"] as const)(
+    "fails without a removed child, with onChildFailure %s",
+    (onChildFailure) =>
+      Effect.gen(function*() {
+        const { done, jobs, work } = yield* start
+        yield* run(
+          jobs.add("root", { id: "root", onChildFailure, children: [{ payload: "a", id: "a" }, { payload: "b" }] })
+        )
+        yield* run(jobs.remove("a"))
+        yield* work
+        assert.deepStrictEqual(done, ["b"])
+        assert.include(
+          (yield* run(Effect.flip(jobs.result("root")))).message,
+          `child job "a" of queue "jobs" was removed`
+        )
+      })
+  )
+
+  it.effect("goes on without a removed child, with onChildFailure continue", () =>
     Effect.gen(function*() {
       const { done, jobs, work } = yield* start
-      yield* run(jobs.add("root", { children: [{ payload: "a", id: "a" }, { payload: "b" }] }))
+      yield* run(
+        jobs.add("root", { onChildFailure: "continue", children: [{ payload: "a", id: "a" }, { payload: "b" }] })
+      )
       yield* run(jobs.remove("a"))
       yield* work
       assert.deepStrictEqual(done, ["b", "root(undefined,b)"])

@@ -105,7 +105,7 @@ it.effect("a job that ends in a transaction leaves no errors or steps for a late
     const jobs = yield* queue({ attempts: 1, keep: 0 })
     const failWith = Effect.fnUntraced(function*(message: string) {
       const worker = yield* inBackground(
-        jobs.work((_, job) => Effect.andThen(job.step("pay", Effect.void), Effect.die(new Error(message))))
+        jobs.workflow((_, job) => Effect.andThen(job.step("pay", Effect.void), Effect.die(new Error(message))))
       )
       yield* whileTimePasses(jobs.add("", { id: "a" }))
       yield* TestClock.adjust("2 seconds")

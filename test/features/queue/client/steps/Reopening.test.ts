@@ -1,7 +1,8 @@
 /** An operator retries workflows that have failed. */
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
 import type { DurableJob } from "../../../../../src/promise.ts"
 import { failure, startWithWarnings } from "../../../../promise/jobCluster.ts"
+import { allowStepsInWork } from "./olderWork.ts"
 
 /** Runs orders whose steps fail while they are in `broken`. A failed shipment is refunded. */
 const startOrders = async (...names: ReadonlyArray<string>) => {
@@ -120,6 +121,7 @@ describe("the retry of a workflow", () => {
   })
 
   it("keeps a failure from work once a workflow has compensated for it", async () => {
+    onTestFinished(allowStepsInWork())
     const { advance, jobs } = await startWithWarnings()
     const handler = async (_: unknown, job: DurableJob) => {
       await job.step("ship", () => assert.fail()).catch(() => job.waitFor("approval"))

@@ -10,12 +10,14 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import { Buffer } from "node:buffer"
+import { onTestFinished } from "vitest"
 import type { StepError } from "../../../../../src/features/queue/client/steps/records/StepJournal.ts"
 import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import * as Database from "../../../../../src/features/sql/Database.ts"
 import { OutcomeUnknown } from "../../../../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 import { fill, inBackground, queueOver, startQueuesWith, storeUpTo } from "../../QueueProcesses.ts"
+import { allowStepsInWork } from "./olderWork.ts"
 import { databases, start, startWith } from "./stepCluster.ts"
 
 const run = TestCluster.whileTimePasses
@@ -25,7 +27,7 @@ describe("a step", () => {
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
       const schema = Schema.DateFromString
-      yield* inBackground(jobs.work(Effect.fnUntraced(function*(_, job) {
+      yield* inBackground(jobs.workflow(Effect.fnUntraced(function*(_, job) {
         yield* note(yield* job.step("now", Effect.succeed(new Date(1)), { schema }))
         yield* note(yield* job.waitFor("then", { schema }))
       })))
@@ -38,7 +40,7 @@ describe("a step", () => {
   it.effect("gets a message that has come since the run began, although its wait times out at once", () =>
     Effect.gen(function*() {
       const { jobs } = yield* start
-      yield* inBackground(jobs.work((_, job) => {
+      yield* inBackground(jobs.workflow((_, job) => {
         const sent = job.step("send", jobs.send(job.id, "go", "in time"))
         return Effect.map(Effect.andThen(sent, job.waitFor("go", { timeout: 0 })), Option.getOrNull)
       }))
@@ -48,7 +50,7 @@ describe("a step", () => {
   it.effect("can be retried with its key, but a finished one can't be repeated", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
-      yield* inBackground(jobs.work((_, job) => {
+      yield* inBackground(jobs.workflow((_, job) => {
         const flaky = job.step("a", ({ key }) => Effect.filterOrFail(note(key), (count) => count === 3))
         return Effect.andThen(Effect.retry(flaky, { times: 5 }), flaky)
       }))
@@ -59,7 +61,7 @@ describe("a step", () => {
   it.effect("does not begin again after losing a race, and ends before a parallel wait suspends", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
-      yield* inBackground(jobs.work(Effect.fnUntraced(function*(_, job) {
+      yield* inBackground(jobs.workflow(Effect.fnUntraced(function*(_, job) {
         const stuck = job.step("stuck", Effect.andThen(note("stuck"), Effect.never))
         const winner = yield* Effect.race(stuck, Effect.as(job.sleep("limit", 2000), "limit"))
         const slow = job.step("slow", Effect.delay(note("slow"), 3000))
@@ -72,7 +74,7 @@ describe("a step", () => {
   it.effect("waits in an uninterruptible region too, but not inside a step", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
-      yield* inBackground(jobs.work((place, job) => {
+      yield* inBackground(jobs.workflow((place, job) => {
         const nap = Effect.andThen(note(place), job.sleep("nap", 2000))
         const undo = job.step("undo", note("undo"))
         return place === "step"
@@ -110,7 +112,7 @@ describe("a step", () => {
       const tracer = Tracer.make({
         span: (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1] as Tracer.Span
       })
-      const working = jobs.work((_, job) =>
+      const working = jobs.workflow((_, job) =>
         Effect.andThen(job.step("a", Effect.withSpan(Effect.void, "charge")), job.sleep("nap", 2000))
       )
       yield* inBackground(Effect.withTracer(working, tracer))
@@ -131,7 +133,7 @@ describe("a step", () => {
       const { jobs, note, seen, store } = yield* start
       const lose = Effect.uninterruptible(store.deleteRange({ prefix: keysOf("jobs").running }))
       yield* inBackground(
-        jobs.work((_, job) =>
+        jobs.workflow((_, job) =>
           Effect.uninterruptible(Effect.all([lose, note("lost"), job.step("charge", note("charge"))]))
         )
       )
@@ -145,10 +147,10 @@ describe("a step", () => {
       const { jobs, note, seen } = yield* start
       const stop = Effect.sync(() => first.interruptUnsafe())
       const first: Fiber.Fiber<void, unknown> = yield* inBackground(
-        jobs.work((_, job) => job.step("a", Effect.tap(note("first"), Effect.forkDetach(stop))))
+        jobs.workflow((_, job) => job.step("a", Effect.tap(note("first"), Effect.forkDetach(stop))))
       )
       yield* run(Effect.andThen(jobs.add("", { id: "a" }), Fiber.await(first)))
-      yield* inBackground(jobs.work((_, job) => job.step("a", note("second"))))
+      yield* inBackground(jobs.workflow((_, job) => job.step("a", note("second"))))
       assert.deepStrictEqual([yield* run(jobs.result("a")), seen], [1, ["first"]])
     }))
 
@@ -159,7 +161,7 @@ describe("a step", () => {
       yield* run(Effect.andThen(jobs.add("", { id: "a" }), fill(store)))
       let runs = 0
       const large = Effect.sync(() => `${++runs}`.repeat(300_000))
-      yield* inBackground(jobs.work((_, job) => Effect.map(job.step("a", large), (text) => text[0])))
+      yield* inBackground(jobs.workflow((_, job) => Effect.map(job.step("a", large), (text) => text[0])))
       yield* TestClock.adjust("5 seconds")
       assert.deepInclude(Option.getOrThrow(yield* run(jobs.get("a"))), { state: "running" })
       yield* run(store.deleteRange({ prefix: "filler/" }))
@@ -168,6 +170,7 @@ describe("a step", () => {
 
   it.effect("shares its command with the steps of other jobs, and fails alone if it can never fit", () =>
     Effect.gen(function*() {
+      onTestFinished(allowStepsInWork())
       const { queue, store } = yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })
       const jobs = yield* queue({ attempts: 1 })
       const together = Latch.makeUnsafe()
@@ -195,7 +198,7 @@ describe("a step", () => {
       yield* run(jobs.add("", { id: "a" }))
       const flood = Effect.forEach(Array.from({ length: 100 }), (_, i) => jobs.send("a", `${i}`, "x".repeat(1000)))
       assert.strictEqual((yield* run(Effect.flip(flood)))._tag, "DiskFull")
-      yield* inBackground(jobs.work((_, job) => Effect.as(job.step("a", Effect.succeed("x".repeat(3000))), "done")))
+      yield* inBackground(jobs.workflow((_, job) => Effect.as(job.step("a", Effect.succeed("x".repeat(3000))), "done")))
       assert.strictEqual(yield* run(jobs.result("a")), "done")
     }))
 
@@ -203,7 +206,7 @@ describe("a step", () => {
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
       yield* inBackground(Stream.runForEach(jobs.events, (event) => note("isSuspended" in event || event.type)))
-      yield* inBackground(jobs.work((_, job) => job.sleep("nap", 2000)))
+      yield* inBackground(jobs.workflow((_, job) => job.sleep("nap", 2000)))
       yield* run(jobs.run("", { id: "a" }))
       yield* TestClock.adjust(100)
       assert.deepStrictEqual(seen, ["added", "started", true, "started", "completed"])
@@ -222,7 +225,7 @@ describe("a step", () => {
         })
       const jobs = yield* queueOver({ ...client, propose })
       yield* inBackground(
-        jobs.work((_, job) =>
+        jobs.workflow((_, job) =>
           Effect.race(job.step("a", Effect.succeed("a")), job.step("b", Effect.delay(Effect.succeed("b"), 2000))).pipe(
             Effect.flatMap(note),
             Effect.andThen(job.sleep("settle", "20 seconds"))
@@ -237,7 +240,7 @@ describe("a step", () => {
     Effect.gen(function*() {
       let level = 2
       const { cluster, jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => level) })
-      const working = jobs.work((_, job) => job.step("a", Effect.delay(note("runs"), 50)), {
+      const working = jobs.workflow((_, job) => job.step("a", Effect.delay(note("runs"), 50)), {
         attempts: 100,
         backoff: 200
       })
@@ -251,7 +254,7 @@ describe("a step", () => {
   it.effect("does not run with servers of feature level 3, and says why", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => 3) })
-      yield* inBackground(jobs.work((_, job) => job.step("a", note("runs"))))
+      yield* inBackground(jobs.workflow((_, job) => job.step("a", note("runs"))))
       assert.include((yield* Effect.flip(run(jobs.run("")))).message, "steps need feature level 4; upgrade")
       assert.isEmpty(seen)
     }))
@@ -261,7 +264,7 @@ describe("the transaction of a job", { tags: "slow" }, () => {
   it.effect("has the errors of its body and its database, and a failed one leaves nothing", () =>
     Effect.gen(function*() {
       const { jobs, shop } = yield* startWith({ databases })
-      yield* inBackground(jobs.work((_, job) => {
+      yield* inBackground(jobs.workflow((_, job) => {
         const book = (n: number) =>
           job.transaction(
             "book",
@@ -286,7 +289,7 @@ describe("the transaction of a job", { tags: "slow" }, () => {
     Effect.gen(function*() {
       const { jobs, note, seen, shop, store } = yield* startWith({ databases })
       yield* inBackground(
-        jobs.work((_, job) =>
+        jobs.workflow((_, job) =>
           job.transaction(
             "book",
             shop,
@@ -310,7 +313,7 @@ describe("the transaction of a job", { tags: "slow" }, () => {
       const late: Pick<typeof shop, "transaction"> = {
         transaction: (body) => Effect.tap(shop.transaction(body), Effect.andThen(isCommitted.open, Effect.sleep(500)))
       }
-      yield* inBackground(jobs.work((_, job) => {
+      yield* inBackground(jobs.workflow((_, job) => {
         const book = job.transaction("book", late, (tx) => Effect.as(tx.run("insert into t values (1)"), "book"))
         const rivals = [book, job.step("ask", Effect.as(isCommitted.await, "ask"))]
         const both = Effect.forEach(rivals, Effect.flatMap(note), { concurrency: 2 })
@@ -324,7 +327,9 @@ describe("the transaction of a job", { tags: "slow" }, () => {
     Effect.gen(function*() {
       const { jobs } = yield* startWith({})
       const others = [undefined, { transaction: () => ({}) }, { transaction: () => Promise.reject(new Error("no")) }]
-      yield* inBackground(jobs.work((i, job) => job.transaction("book", others[Number(i)] as never, () => Effect.void)))
+      yield* inBackground(
+        jobs.workflow((i, job) => job.transaction("book", others[Number(i)] as never, () => Effect.void))
+      )
       for (const id of Object.keys(others)) {
         yield* run(jobs.add(id, { id }))
         assert.include((yield* run(Effect.flip(jobs.result(id)))).message, "takes the result of Database.named")
@@ -333,6 +338,7 @@ describe("the transaction of a job", { tags: "slow" }, () => {
 
   it.effect("uses no attempt in an outage", () =>
     Effect.gen(function*() {
+      onTestFinished(allowStepsInWork())
       const { cluster, jobs, shop } = yield* startWith({ databases })
       const [server = ""] = cluster.ids
       const outage = Effect.andThen(

@@ -1,5 +1,5 @@
 /** Dates, clean-ups, messages and errors of steps, with Effect. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -8,9 +8,12 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 import { inBackground, storeUpTo } from "../../QueueProcesses.ts"
+import { allowStepsInWork } from "./olderWork.ts"
 import { databases, start, startWith } from "./stepCluster.ts"
 
 const run = TestCluster.whileTimePasses
+
+beforeAll(allowStepsInWork)
 
 describe("the history of a job", () => {
   it.effect("has the dates of its waits, and each run ends with its clean-ups", () =>

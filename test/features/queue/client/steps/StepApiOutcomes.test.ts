@@ -1,5 +1,5 @@
 /** The outcomes that a handler with Effect gets from its calls. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -7,11 +7,14 @@ import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
 import { inBackground } from "../../QueueProcesses.ts"
+import { allowStepsInWork } from "./olderWork.ts"
 import { databases, start, startWith } from "./stepCluster.ts"
 
 const run = TestCluster.whileTimePasses
 
 class Refused extends Data.TaggedError("Refused")<{ readonly token: string }> {}
+
+beforeAll(allowStepsInWork)
 
 describe.each(["work", "workflow"] as const)("a job in %s", (entry) => {
   it.effect("fails past `catchCause` if the result of a step or transaction can't be stored", () =>

@@ -39,7 +39,7 @@ it.effect("only the attempt fails if the work or a step is no effect", () =>
   Effect.gen(function*() {
     const queue = yield* (yield* start).queue({ attempts: 1 })
     yield* inBackground(
-      queue.work((kind, job) =>
+      queue.workflow((kind, job) =>
         kind === "work" ? noEffect() : job.step("a", kind === "step" ? noEffect : Promise.resolve() as never)
       )
     )

@@ -12,7 +12,6 @@ import type { Run } from "../order/Run.ts"
 import { type Call, Sequencer } from "../order/Sequencer.ts"
 import type { Timeline } from "../records/History.ts"
 import type { StepError } from "../records/StepJournal.ts"
-import type { WorkerSteps } from "../records/WorkerSteps.ts"
 
 /** The rules of `workflow` or `work` that a scope needs. */
 export interface ScopeRules {
@@ -22,13 +21,14 @@ export interface ScopeRules {
    */
   readonly courseOf: (run: RunOfScopes, scope: CallScope) => Course
   readonly failuresOf: (run: RunOfFailures, sequencer: Sequencer, scope: string) => Failures
-  /** Runs at the first call of a scope. */
-  readonly onSteps: (worker: WorkerSteps) => Effect.Effect<void>
+  /** Runs at the handler's first call, once the job's history has been read. */
+  readonly onSteps: (run: RunOfScopes) => Effect.Effect<void>
 }
 
 /** The run of a job, as its scopes see it. */
 export interface RunOfScopes extends Run, RunOfFailures {
   readonly rules: ScopeRules
+  decline(problem: string): Effect.Effect<never>
   stopAt(expected: string, actual: string | undefined): Effect.Effect<never>
   readonly timelineOf: (scope: string) => Effect.Effect<Timeline, StepError>
   stopIfMisread(failures: Failures): Effect.Effect<void, StepError>
@@ -49,7 +49,7 @@ export class CallScope {
     this.sequencer = new Sequencer(
       run,
       step,
-      Effect.tap(run.timelineOf(step), () => run.rules.onSteps(run.worker.steps)),
+      Effect.tap(run.timelineOf(step), () => step === "" ? run.rules.onSteps(run) : Effect.void),
       run.rules.courseOf(run, this)
     )
     this.failures = run.rules.failuresOf(run, this.sequencer, step)

@@ -140,6 +140,10 @@ export const waitForChildren = (
       const range = yield* add(run, name, children)
       yield* awaitEnd(run, scope, call, range)
       const results = yield* resultsOf(run, name, range)
+      const removal = results.includes(undefined)
+        ? yield* journal.patiently(Children.removalIn(queue, run.job, range))
+        : undefined
+      if (removal !== undefined) return yield* scope.failures.store(call, Cause.fail(removal))
       yield* scope.commitEnd(call, path)
       return results
     })

@@ -18,7 +18,7 @@ import { type CallKind, overrun, pathOf } from "../../../model/StepRecords.ts"
 import { stuck, stuckInWords } from "../../../model/StuckJobs.ts"
 import type { Input } from "../../adding/AddJob.ts"
 import type { Ending, HeldJob } from "../../HeldJobs.ts"
-import { named, Unrecoverable } from "../../JobErrors.ts"
+import { Declined, named, Unrecoverable, withoutStack } from "../../JobErrors.ts"
 import type { LeaderClock } from "../../LeaderClock.ts"
 import type { QueueClient } from "../../QueueClient.ts"
 import { afterFailure, type RetryPolicy, type StepRetries } from "../../RetryBackoff.ts"
@@ -338,6 +338,19 @@ export class JobSteps implements RunOfScopes {
     return Effect.flatMap(unwatched(afterFailure(this.queue, this.job.header, this.options, cause, step)), (ending) => {
       if (this.#isOver) return Effect.interrupt
       this.suspension = ending
+      this.hasFailed = true
+      return this.#interrupt()
+    })
+  }
+
+  /**
+   * Leaves the job to a worker with other code. Unlike `fail`, this also applies if the handler has
+   * already returned, so that a job doesn't complete without a step that it hasn't awaited.
+   */
+  decline(problem: string): Effect.Effect<never> {
+    const cause = Cause.fail(withoutStack(new Declined(problem)))
+    return Effect.flatMap(unwatched(afterFailure(this.queue, this.job.header, this.options, cause)), (ending) => {
+      this.suspension ??= ending
       this.hasFailed = true
       return this.#interrupt()
     })

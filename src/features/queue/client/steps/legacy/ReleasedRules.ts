@@ -1,9 +1,15 @@
-/** The rules for steps in `queue.work`. Programs written for Titan 0.2 and 0.3 rely on them. */
+/**
+ * The rules for steps in `queue.work`. They can run a failed step again after its compensation, so
+ * they only finish jobs whose steps have already begun.
+ */
 import * as Effect from "effect/Effect"
 import { hasRetries, policyOf } from "../../RetryBackoff.ts"
 import type { RunRules } from "../RunRules.ts"
 import { GuessedCourse } from "./GuessedCourse.ts"
 import { ReopenedFailures } from "./ReopenedFailures.ts"
+
+const needsWorkflow = "queue.work runs no steps, sleeps or waits of a new job; "
+  + "replace queue.work with queue.workflow, and retry the job if it has failed"
 
 export const releasedRules: RunRules = {
   courseOf: (run, scope) => new GuessedCourse(run, scope),
@@ -15,9 +21,5 @@ export const releasedRules: RunRules = {
   // meant for a later wait. `queue.work` fails the job only at that point (`WaitCalls.ts`), so
   // there is nothing to do when the later wait begins.
   onLostWait: () => Effect.void,
-  onSteps: (worker) =>
-    worker.logOnce(
-      "Info",
-      "has steps inside of work, which can take another path after an error or a deployment; replace queue.work with queue.workflow"
-    )
+  onSteps: (run) => run.journal.hasCalls ? Effect.void : run.decline(needsWorkflow)
 }

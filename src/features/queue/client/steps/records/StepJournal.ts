@@ -54,6 +54,9 @@ export type KnownRecord = StepRecord & { readonly revision?: number }
  */
 const written: ReadonlySet<string> = new Set(["step", "sleep", "wait", "children", "end", "ended", "failed", "attempt"])
 
+/** The kinds of records that only a call leaves. Messages and log lines can come before any call. */
+const ofCalls: ReadonlySet<string> = new Set([...written, "transaction", "retried", "refused", "note"])
+
 export class StepJournal {
   readonly #worker: StepWorker
   readonly #queue: QueueClient
@@ -192,6 +195,11 @@ export class StepJournal {
   /** The records up to the last read. */
   get records(): Records {
     return this.#stored?.records ?? new Map()
+  }
+
+  /** True if the records up to the last read show that the job has made a call. */
+  get hasCalls(): boolean {
+    return [...this.records.keys()].some((path) => ofCalls.has(parsePath(path).kind))
   }
 
   get children(): Map<string, StepLookup.EndedChildren> | undefined {

@@ -96,12 +96,8 @@ export class WorkerSteps {
 
   /** Logs a warning about the handler once per worker, because every job would repeat it. */
   warnOnce(problem: string): Effect.Effect<void> {
-    return this.logOnce("Warn", problem)
-  }
-
-  logOnce(level: "Info" | "Warn", problem: string): Effect.Effect<void> {
     if (this.#warnings.has(problem) || this.#warnings.size >= warningsMax) return Effect.void
     this.#warnings.add(problem)
-    return Effect.logWithLevel(level)(`a job of queue ${JSON.stringify(this.#queue.keys.name)} ${problem}`)
+    return Effect.logWarning(`a job of queue ${JSON.stringify(this.#queue.keys.name)} ${problem}`)
   }
 }

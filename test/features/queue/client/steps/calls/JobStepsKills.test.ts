@@ -50,7 +50,9 @@ const work = Effect.fnUntraced(function*(client: Client, name: string, events: A
     yield* step("ask")
     return [Option.getOrNull(parcel), ...parts]
   })
-  yield* queue.work((kind, job) => kind === "part" ? Effect.as(note(`child ${job.id}`), 2) : order(job), { ttl: 1000 })
+  yield* queue.workflow((kind, job) => kind === "part" ? Effect.as(note(`child ${job.id}`), 2) : order(job), {
+    ttl: 1000
+  })
 })
 
 /** Runs one job in a queue of its own. Returns false if it has ended before that moment. */

@@ -14,7 +14,7 @@ it.effect("a wait releases the lock around it, and the next run takes it again",
     const onStore = Effect.provideService(KeyValueClient, store)
     const holders = Effect.map(onStore(Lock.list("account")), ({ holders }) => `${holders.length}`)
     yield* inBackground(
-      jobs.work((_, job) =>
+      jobs.workflow((_, job) =>
         onStore(Lock.withLock("account", () => Effect.andThen(job.sleep("settle", "1 minute"), holders)))
       )
     )
@@ -30,7 +30,7 @@ it.effect("a job leaves no lock behind that a step has acquired, or that has los
     const { queue, store } = yield* startQueuesWith({ size: 1 })
     const jobs = yield* queue()
     const onStore = Effect.provideService(KeyValueClient, store)
-    yield* inBackground(jobs.work((_, job) =>
+    yield* inBackground(jobs.workflow((_, job) =>
       Effect.gen(function*() {
         yield* job.step("take", Effect.asVoid(Lock.acquire("kept")))
         yield* Effect.raceFirst(Lock.withLock("loser", () => job.waitFor("reply")), job.sleep("deadline", "10 seconds"))

@@ -8,12 +8,14 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { once } from "node:events"
+import { onTestFinished } from "vitest"
 import { keysOf } from "../../../../../../src/features/queue/model/QueueKeys.ts"
 import { KeyValueClient } from "../../../../../../src/layers/kv/KeyValueClient.ts"
 import * as Queue from "../../../../../../src/promise/Queue.ts"
 import * as Runner from "../../../../../../src/promise/Runner.ts"
 import { whileTimePasses as run } from "../../../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueuesWith } from "../../../QueueProcesses.ts"
+import { allowStepsInWork } from "../olderWork.ts"
 
 describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
   const start = Effect.fnUntraced(function*(length: number, options: { readonly group?: string } = {}) {
@@ -29,6 +31,7 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
 
   it.effect("postpones new jobs, so that the others finish and no step runs twice", () =>
     Effect.gen(function*() {
+      onTestFinished(allowStepsInWork())
       const { counts, fetch, finish, jobs } = yield* start(50)
       yield* inBackground(
         jobs.work(
@@ -51,7 +54,7 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
       yield* Effect.addFinalizer(() => run(Effect.promise(() => promises.close())))
       const jobs = Queue.make(promises)("jobs")
       const reasons = [] as Array<string>
-      void jobs.work((isLarge, job) =>
+      void jobs.workflow((isLarge, job) =>
         isLarge && Promise.all([
           job.step("slow", () => once(job.signal, "abort").then(() => reasons.push(job.signal.reason.message))),
           ...["a", "b", "c"].map((name) => job.step(name, () => "x".repeat(15_000)))
@@ -66,6 +69,7 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
     "takes %s from steps without room, if all jobs have begun before",
     ([, options]) =>
       Effect.gen(function*() {
+        onTestFinished(allowStepsInWork())
         const { counts, fetch, finish, jobs } = yield* start(30, options)
         yield* inBackground(
           jobs.work(
@@ -89,7 +93,7 @@ describe("a message", () => {
     const after = <A, E>(effect: Effect.Effect<A, E>) => Effect.andThen(TestClock.adjust("20 seconds"), run(effect))
     const shown = Effect.map(jobs.get("a"), (job) => Option.getOrThrow(job).steps?.find(({ name }) => name === "size"))
     const work = <A>(schema: Schema.Codec<A, unknown>) =>
-      jobs.work((_, job) => Effect.andThen(job.waitFor("size", { schema }), job.sleep("nap", "1 day")))
+      jobs.workflow((_, job) => Effect.andThen(job.waitFor("size", { schema }), job.sleep("nap", "1 day")))
     return { jobs, after, shown, work }
   })
 
@@ -127,7 +131,7 @@ describe("the child of a step", () => {
     (end) =>
       Effect.gen(function*() {
         const jobs = yield* (yield* startQueuesWith({ size: 1 })).queue({ attempts: 1, onChildFailure: "fail" })
-        yield* inBackground(jobs.work((kind, job): Effect.Effect<unknown, unknown> => {
+        yield* inBackground(jobs.workflow((kind, job): Effect.Effect<unknown, unknown> => {
           if (kind !== "parent") return Effect.delay(kind === "fails" ? Effect.fail("no") : Effect.void, "1 second")
           // The finalizer keeps the job running after its last look at the child.
           return Effect.onInterrupt(job.waitForChildren("all", [{ payload: end }]), () => Effect.sleep("3 seconds"))
@@ -144,7 +148,7 @@ describe("the child of a step", () => {
       const jobs = yield* queue({ attempts: 1 })
       let runs = 0
       yield* inBackground(
-        jobs.work((kind, job): Effect.Effect<unknown, unknown> => {
+        jobs.workflow((kind, job): Effect.Effect<unknown, unknown> => {
           if (kind === "child") return Effect.fail("no")
           runs++
           return job.waitForChildren("all", [{ payload: "child", id: "b" }])
