@@ -120,8 +120,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L7",
     bug: "the log is compacted while a follower receives the snapshot after which it needs those entries",
     file: "src/domain/Compaction.ts",
-    find: "if (isReceiving) index = Math.min(index, progress.snapshotIndex)",
-    replace: "void isReceiving",
+    find: "if (isReceiving || isJoining) index",
+    replace: "if (isJoining) index",
     caughtBy: "tests",
     tests: ["test/domain/CompactionSnapshots.test.ts"],
     property: /compaction is held back, once, for a follower that is receiving the previous one/
