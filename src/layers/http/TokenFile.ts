@@ -73,14 +73,8 @@ export const ambiguityOf = (role: Role, rights: ReadonlyArray<Rights.Right>): st
     : undefined
 }
 
-interface LineProblem {
-  readonly problem: string
-  /** True if the line is well-formed, and only `ambiguityOf` refuses it. */
-  readonly isAmbiguous?: boolean
-}
-
 /** Parses a line. Problems quote nothing of the line, because it may contain a token by mistake. */
-const parseLine = (line: string): Entry | LineProblem => {
+const parseLine = (line: string): Entry | Rights.Problem => {
   const [name = "", role = "", hash = "", ...more] = line.split(/\s+/)
   if (!isName(name)) return { problem: `a name has ${nameRule}` }
   if (!isRole(role)) {
@@ -94,16 +88,27 @@ const parseLine = (line: string): Entry | LineProblem => {
   const rights = Rights.parseAll(more, role, parseRight)
   if ("problem" in rights) return rights
   const problem = ambiguityOf(role, rights)
-  if (problem !== undefined) return { problem, isAmbiguous: true }
+  if (problem !== undefined) return { problem }
   const isLimited = role !== "admin" && !Rights.coverEverything(rights, role)
   return isLimited ? { name, role, hash: digits, rights } : { name, role, hash: digits }
 }
 
+/** Refuses a line that repeats the name or the token of an earlier one. */
+const unique = (
+  entry: Entry | Rights.Problem,
+  names: ReadonlySet<string>,
+  hashes: ReadonlySet<string>
+): Entry | Rights.Problem => {
+  if ("problem" in entry) return entry
+  if (names.has(entry.name)) return { problem: "its name is there twice" }
+  return hashes.has(entry.hash) ? { problem: "its token is there twice" } : entry
+}
+
 /**
- * Parses a version of the file. With `onAmbiguous`, a line with ambiguous rights is reported there
- * and left out, instead of making the whole file invalid.
+ * Parses a version of the file. With `onInvalid`, an invalid line is reported there and left out,
+ * instead of making the whole file invalid.
  */
-export type Parse = (text: string, onAmbiguous?: (problem: string) => void) => ReadonlyArray<Entry> | Rights.Problem
+export type Parse = (text: string, onInvalid?: (problem: string) => void) => ReadonlyArray<Entry> | Rights.Problem
 
 /**
  * Returns a `parse` for successive versions of one file. It parses only the lines that are new.
@@ -112,21 +117,19 @@ export type Parse = (text: string, onAmbiguous?: (problem: string) => void) => R
  */
 export const makeParser = (): Parse => {
   let before = new Map<string, Entry>()
-  return (text, onAmbiguous) => {
+  return (text, onInvalid) => {
     const entries = new Map<string, Entry>()
     const names = new Set<string>()
     const hashes = new Set<string>()
     for (const [i, line] of text.split(/\r\n?|\n/).map((one) => one.trim()).entries()) {
       if (line === "" || line.startsWith("#")) continue
-      const entry = before.get(line) ?? parseLine(line)
+      const entry = unique(before.get(line) ?? parseLine(line), names, hashes)
       if ("problem" in entry) {
         const problem = `line ${i + 1}: ${entry.problem}`
-        if (entry.isAmbiguous !== true || onAmbiguous === undefined) return { problem }
-        onAmbiguous(problem)
+        if (onInvalid === undefined) return { problem }
+        onInvalid(problem)
         continue
       }
-      if (names.has(entry.name)) return { problem: `line ${i + 1}: its name is there twice` }
-      if (hashes.has(entry.hash)) return { problem: `line ${i + 1}: its token is there twice` }
       names.add(entry.name)
       hashes.add(entry.hash)
       entries.set(line, entry)

@@ -208,9 +208,8 @@ const loadTokens = Effect.fnUntraced(function*(
 })
 
 /**
- * Loads the tokens again. A line with ambiguous rights loses its token here, although it stops a
- * start. The operator has probably meant to take rights away, and keeping the former file would
- * leave them in force.
+ * Loads the tokens again. An invalid line stops a start, but here it only loses its token. Keeping
+ * the former file would leave in force what the operator has just taken away, in any line.
  */
 const reloadTokens = Effect.fnUntraced(function*(
   path: string,
@@ -219,7 +218,8 @@ const reloadTokens = Effect.fnUntraced(function*(
   const problems: Array<string> = []
   const entries = yield* loadTokens(path, (text) => parse(text, (problem) => problems.push(problem)))
   for (const problem of problems) {
-    const text = "the token of an invalid line is revoked: correct the line, or this server can't start again"
+    const text =
+      "an invalid line of the tokens is ignored, and grants nothing: correct it, or this server can't start again"
     yield* Effect.annotateLogs(Effect.logError(text), { path, problem })
   }
   return entries

@@ -311,7 +311,7 @@ describe("TLS and token files that change while a server runs", () => {
         yield* line(lines, "the tokens were read again")
         assert.isUndefined(tokens?.grantOf(`Bearer ${alice.token}`))
         assert.strictEqual(tokens?.grantOf(`Bearer ${bob.token}`)?.role, "write")
-        write("tokens", "nonsense")
+        rmSync(path("tokens"))
         process.emit("SIGHUP", "SIGHUP")
         yield* line(lines, "cannot reload the tokens")
         assert.strictEqual(tokens?.grantOf(`Bearer ${bob.token}`)?.role, "write")
@@ -322,6 +322,7 @@ describe("TLS and token files that change while a server runs", () => {
     [
       ["has lost its last right", Tokens.create("shop", "write", { only: ["shop/"] }), / write:shop\/$/, ""],
       ["has a prefix beside its star", Tokens.create("shop", "write"), /$/, " write:shop/"],
+      ["is replaced by a mistyped one", Tokens.create("shop", "write"), /^.*$/, "other writ"],
       ["limits the role admin", Tokens.create("shop", "admin"), /$/, " write:shop/"]
     ] as const
   )(
@@ -340,11 +341,11 @@ describe("TLS and token files that change while a server runs", () => {
           process.emit("SIGHUP", "SIGHUP")
           const { text } = yield* line(
             lines,
-            "the token of an invalid line",
+            "an invalid line of the tokens",
             "cannot reload",
             "the tokens were read again"
           )
-          assert.include(text, "the token of an invalid line is revoked")
+          assert.include(text, "an invalid line of the tokens is ignored")
           yield* line(lines, "the tokens were read again")
           assert.deepStrictEqual(before.map((grant) => grant.isRevoked()), [false, true])
           assert.isUndefined(tokens?.grantOf(`Bearer ${shop.token}`))
