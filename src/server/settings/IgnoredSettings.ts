@@ -1,6 +1,7 @@
 /**
  * Warns if a server ignores its settings `peers` or `join` because it already has data. These
- * settings apply only to a new server, but operators may expect them to change the members.
+ * settings apply only to a new server, but operators may expect them to change the members. A
+ * server that has the only copy of the data is refused instead.
  */
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
@@ -8,6 +9,7 @@ import { isSame } from "../../layers/peer/membership/Addresses.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import { listed } from "../../services/text/Wording.ts"
 import * as ClusterName from "../ClusterName.ts"
+import { ServerError } from "../ServerError.ts"
 import type { Cluster, Joining } from "./ClusterSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
 
@@ -60,16 +62,36 @@ const joinText = (
       `otherwise leave out ${name("join")}`
 }
 
-/** Logs a warning if this server, which already has data, ignores its `peers` or `join`. */
+/**
+ * Returns true if this server has begun a cluster of one, and now lists further servers. Each of
+ * them would be ready, and keep the only copy of its own writes. A cluster that has shrunk to one
+ * server still has its first list, and a recovered directory has no name.
+ */
+const isAloneInList = ({ begins, urls }: Cluster, clusterId: string, members: number, hasBegun: boolean): boolean =>
+  begins._tag === "Bootstrap" && begins.clusterId !== clusterId && urls.size > 1 && members === 1 && hasBegun
+
+/** Warns or fails if this server, which already has data, ignores its `peers` or `join`. */
 export const report = Effect.fnUntraced(function*(cluster: Cluster, directory: string) {
-  const { configuration, keptVoters } = yield* (yield* RaftNode).status
+  const { clusterId, configuration, keptVoters } = yield* (yield* RaftNode).status
   if (Configuration.isUnknown(configuration)) return
   const { begins, id, urls } = cluster
   const name = yield* SettingNames
   const members = Configuration.members(configuration).toSorted()
+  const hasBegun = (yield* ClusterName.read(directory)) !== undefined
+  if (keptVoters === undefined && isAloneInList(cluster, clusterId, members.length, hasBegun)) {
+    return yield* new ServerError({
+      reason: "Directory",
+      message:
+        `${
+          name("peers")
+        } lists ${urls.size} servers, but ${directory} holds a cluster of only ${id}, so no other server `
+        + `would have a copy. List only ${id}. To add the others, start each with an empty data directory, `
+        + `${name("join")} ${cluster.url}, and only its own URL in ${name("peers")}`
+    })
+  }
   const text = begins._tag === "Bootstrap"
     ? peersText(cluster, members, keptVoters !== undefined, name)
-    : joinText(begins, configuration, (yield* ClusterName.read(directory)) !== undefined, name)
+    : joinText(begins, configuration, hasBegun, name)
   if (text === undefined) return
   const peers = [...urls.keys()].toSorted().join(" ")
   yield* Effect.annotateLogs(Effect.logWarning(text), { node: id, members: members.join(" "), peers, directory })

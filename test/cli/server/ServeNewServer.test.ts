@@ -43,7 +43,7 @@ describe("titan serve", () => {
     }))
 
   it.live(
-    "logs that a server with data ignores a --peer list that differs from its members",
+    "refuses to list further servers in --peer if it has begun a cluster of one",
     () =>
       Effect.gen(function*() {
         const port = yield* Titan.freePorts(2)
@@ -60,18 +60,20 @@ describe("titan serve", () => {
             "logfmt",
             ...peers
           ])
-          yield* Titan.untilStored(server, port)
-          server.process.kill("SIGTERM")
-          const { stderr, stdout } = yield* server.ended
-          return (stdout + stderr).split("\n").filter((line) =>
-            line.includes("--peer differs from the members in force")
-          )
+          if (ids.length === 1) {
+            yield* Titan.untilStored(server, port)
+            server.process.kill("SIGTERM")
+          }
+          const { code, stderr, stdout } = yield* server.ended
+          return { code, text: stdout + stderr }
         })
-        assert.deepStrictEqual(yield* restarted("n1"), [])
-        assert.deepStrictEqual(yield* restarted("n1"), [])
-        const [line = "", ...others] = yield* restarted("n1", "n2")
-        assert.match(line, /--peer differs .* run titan member.* members=n1 .*peers="n1 n2"/)
-        assert.deepStrictEqual(others, [])
+        assert.strictEqual((yield* restarted("n1")).code, 0)
+        const refused = yield* restarted("n1", "n2")
+        assert.notStrictEqual(refused.code, 0)
+        assert.match(refused.text, /--peer lists 2 servers, but .* holds a cluster of only n1.* --join http/)
+        const again = yield* restarted("n1")
+        assert.strictEqual(again.code, 0)
+        assert.notInclude(again.text, "--peer differs")
       }),
     { tags: "long/cli" }
   )
