@@ -9,6 +9,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as ByteSize from "../support/ByteSize.ts"
 import * as Options from "./Options.ts"
+import * as MisspeltVariables from "./settings/MisspeltVariables.ts"
 import { describe, type Key, keys, type Values } from "./settings/ServerSettings.ts"
 import * as SettingNames from "./settings/SettingNames.ts"
 import * as ValidValues from "./settings/ValidValues.ts"
@@ -96,8 +97,11 @@ export const read = Effect.fnUntraced(function*(options: Options.Given) {
   const { raft, values } = given.description
   const name: SettingNames.Name = (setting) =>
     Object.hasOwn({ ...values, ...raft }, setting) ? given.name(setting) : SettingNames.variable(setting)
+  const all = { ...yield* variables, ...values }
+  const misspelt = MisspeltVariables.problem(process.env, all)
+  if (misspelt !== undefined) return yield* Effect.fail(configError(misspelt))
   return {
-    description: { ...given.description, values: { ...yield* variables, ...values } },
+    description: { ...given.description, values: all },
     token: given.token ?? (yield* token),
     name
   }

@@ -99,6 +99,8 @@ Each setting comes from the first of these places that has it:
 3. the file of \`--config\`
 4. the default
 
+A server refuses to start if a variable looks like a misspelling of an unset setting that protects its data, as \`TITAN_BACKUP_PATH\` does.
+
 \`titan serve --print-config\` prints all settings of a server with their origins, checks them and the files that they name, and exits.
 It opens no port and no data directory. Its output is a valid file for \`--config\`. When a server starts, it logs all settings that are not defaults, with their origins; \`--log-level debug\` adds the defaults.
 

@@ -14,6 +14,7 @@ import * as Security from "../../server/security/Security.ts"
 import { invalid, type ServerError } from "../../server/ServerError.ts"
 import * as ServerLayer from "../../server/ServerLayer.ts"
 import type { Cluster } from "../../server/settings/ClusterSettings.ts"
+import * as MisspeltVariables from "../../server/settings/MisspeltVariables.ts"
 import type { Values } from "../../server/settings/ServerSettings.ts"
 import * as SettingNames from "../../server/settings/SettingNames.ts"
 import * as ClusterLookup from "../../server/start/ClusterLookup.ts"
@@ -102,6 +103,8 @@ const check = Effect.fnUntraced(function*(values: Values) {
       "--tls-key: give the path of the file, not its content, because all users of a machine can read command lines"
     )
   }
+  const misspelt = MisspeltVariables.problem((yield* Sources.Sources).environment, values)
+  if (misspelt !== undefined) return yield* invalid(misspelt)
   return yield* Startup.check({ values })
 }, Effect.mapError(invalidSettings))
 

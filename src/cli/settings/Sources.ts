@@ -13,6 +13,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import * as PemText from "../../layers/wire/PemText.ts"
+import { isOfKubernetes } from "../../server/settings/MisspeltVariables.ts"
 import { unixLines } from "../../server/settings/ValidValues.ts"
 import { variableName } from "../../server/settings/VariableName.ts"
 import { nearest } from "../../support/KnownOptions.ts"
@@ -81,14 +82,6 @@ const findFile = (args: ReadonlyArray<string>, environment: Opened["environment"
 /** Returns whether the command has a settings file. */
 export const hasFile = (args: ReadonlyArray<string>, environment: Opened["environment"]): boolean =>
   findFile(args, environment) !== undefined
-
-/**
- * Recognizes the variables that Kubernetes adds to every container if a service is called `titan`
- * or `titan-…`. They begin with `TITAN_`, but must not be reported as unknown settings.
- */
-const isOfKubernetes = (name: string, value: string): boolean =>
-  /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
-  (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
 /**
  * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call

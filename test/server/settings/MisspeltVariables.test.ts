@@ -1,0 +1,47 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { vi } from "vitest"
+import * as Commands from "../../../src/cli/Commands.ts"
+import * as Setting from "../../../src/cli/settings/Setting.ts"
+import * as Server from "../../../src/server/Server.ts"
+import { problem } from "../../../src/server/settings/MisspeltVariables.ts"
+import { run } from "../../cli/titan.ts"
+
+describe("a variable that is no setting", () => {
+  it.each([
+    ["TITAN_BACKUP_PATH", "TITAN_BACKUP_DIR"],
+    ["TITAN_BACKUPDIR", "TITAN_BACKUP_DIR"],
+    ["TITAN_ARCHIVE_URL", "TITAN_ARCHIVE"],
+    ["TITAN_PEER", "TITAN_PEERS"],
+    ["TITAN_JOINS", "TITAN_JOIN"],
+    ["TITAN_TOKENS_FILE", "TITAN_TOKENS"]
+  ])("is refused if it is %s, which resembles %s", (name, meant) => {
+    assert.include(problem({ [name]: "x" }, {}), `${name} is no setting; did you mean ${meant}?`)
+  })
+
+  it("is accepted if the similar setting has a value, or if it belongs to a program or to Kubernetes", () => {
+    const environment = { TITAN_ARCHIVE_URL: "x", TITAN_URL: "x", TITAN_PEERS_PORT: "tcp://127.0.0.1:1", PEER: "x" }
+    assert.isUndefined(problem(environment, { archive: "/archive" }))
+  })
+
+  it("is never a variable of another command", async () => {
+    await Commands.loadAll()
+    assert.isUndefined(problem(Object.fromEntries(Setting.all().map(({ variable }) => [variable, "x"])), {}))
+  })
+
+  it.live("stops titan serve and Server.layerConfig", () =>
+    Effect.gen(function*() {
+      const peers = { n1: "http://127.0.0.1:7101" }
+      const { code, stderr } = yield* run(["serve", "--id", "n1", "--peer", `n1=${peers.n1}`, "--print-config"], {
+        env: { TITAN_BACKUP_PATH: "/backups" }
+      })
+      assert.strictEqual(code, 2)
+      assert.include(stderr, "TITAN_BACKUP_PATH is no setting")
+      yield* Effect.acquireRelease(
+        Effect.sync(() => vi.stubEnv("TITAN_BACKUP_PATH", "/backups")),
+        () => Effect.sync(() => vi.unstubAllEnvs())
+      )
+      const error = yield* Effect.flip(Effect.provide(Effect.void, Server.layerConfig({ id: "n1", peers })))
+      assert.include(error.message, "TITAN_BACKUP_PATH is no setting")
+    }))
+})
