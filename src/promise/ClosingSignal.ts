@@ -13,7 +13,7 @@ export class CutShort extends RetryLater {
     super({ delay: 0 })
   }
 
-  /** Avoids `instanceof`, which the copy of a step's error would record as a test by the handler. */
+  /** Avoids `instanceof`, which the copy of a step's error would record as the handler's test. */
   static is(error: unknown): boolean {
     return typeof error === "object" && error !== null && #brand in error
   }

@@ -9,6 +9,7 @@ import { malformed, refuseIf } from "../../../layers/kv/client/StoreAccess.ts"
 import * as Txn from "../../../layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
 import { childKey, decodeChild, decodeMember, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
+import type { OnChildFailure } from "../model/Job.ts"
 import { type FlowJob, type JobRef, type Range, toCommands } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
 import { keysOf } from "../model/QueueKeys.ts"
@@ -90,13 +91,15 @@ export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, j
   return (yield* progress(store, job, range)) === "done" ? all : "missing"
 })
 
+export const failurePolicyOf = ({ header }: HeldJob): OnChildFailure => header.options?.onChildFailure ?? "wait"
+
 /**
  * Returns the error for a job whose child in `range` was removed before it completed, or
  * `undefined` if there is no such child. A job with `onChildFailure: "continue"` expects missing
  * results, and gets no error.
  */
 export const removalIn = Effect.fnUntraced(function*({ keys, store }: QueueClient, job: HeldJob, range: Range) {
-  if (job.header.options?.onChildFailure === "continue") return undefined
+  if (failurePolicyOf(job) === "continue") return undefined
   const removed = yield* store.scan(rangeIn(flowKeysOf({ queue: keys.name, id: job.id }).done, range)).pipe(
     Stream.map(({ value }) => decodeChild(value)),
     Stream.filter(({ state }) => state === "removed"),

@@ -102,7 +102,7 @@ const awaitEnd = Effect.fnUntraced(
     const check = Effect.gen(function*() {
       const end = yield* journal.patiently(Children.lastEnd(queue.store, refOf(run), range))
       failure = end === undefined ? yield* journal.patiently(failureBelow(queue.store, refOf(run), range)) : undefined
-      if (end !== undefined || (failure !== undefined && job.header.options?.onChildFailure === "fail")) {
+      if (end !== undefined || (failure !== undefined && Children.failurePolicyOf(job) === "fail")) {
         const atMs = end?.atMs ?? failure?.errors?.at(-1)?.at.getTime() ?? (yield* clock.nowMs)
         wait.event = { atMs, revision: end?.revision }
       }

@@ -54,7 +54,7 @@ export type KnownRecord = StepRecord & { readonly revision?: number }
  */
 const written: ReadonlySet<string> = new Set(["step", "sleep", "wait", "children", "end", "ended", "failed", "attempt"])
 
-/** The kinds of records that only a call leaves. Messages and log lines can come before any call. */
+/** The kinds of records that only a call leaves. Messages and log lines can come earlier. */
 const ofCalls: ReadonlySet<string> = new Set([...written, "transaction", "retried", "refused", "note"])
 
 export class StepJournal {
