@@ -63,7 +63,7 @@ const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   "KeyValueProtocol.ts": ["kv", "queue"],
   "KeyValueStore.ts": ["KeyValueProtocol.ts", "kv", "queue"],
   sql: ["KeyValueStore.ts", "kv"],
-  api: ["kv", "sql"],
+  api: ["health", "kv", "sql"],
   archive: ["storage"],
   etcd: ["http2", "kv"],
   libsql: ["api", "sql"],

@@ -24,7 +24,7 @@ const withSilences = <State extends NodeState>(state: State, members: ReadonlyAr
   silences: members.length === 0 ? undefined : { members, atMs }
 })
 
-/** Returns true if a voter has stored entries since the previous measurement, or had none to store. */
+/** Returns true if a voter has stored entries since the previous measurement, or lacked none. */
 const isStoring = ({ role }: LeaderState, id: NodeId, { matchIndex }: Progress): boolean => {
   const { measured, termStartIndex } = role
   const knownIndex = measured?.progress.get(id)?.matchIndex ?? 0
