@@ -7,7 +7,7 @@ import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { connect, type LogLine, serve, type ServeOptions } from "../../src/promise.ts"
-import { directory, runHere } from "../cli/titan.ts"
+import { directory } from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 
 /** Runs `use` with the options of a single server. */
@@ -110,18 +110,15 @@ describe("serve of titan-raft/promise", () => {
     }))
 
   it.live(
-    "keeps the archive of its predecessor after a start with an empty disk",
+    "stops after a start with an empty disk, if its archive has the history of its cluster",
     () =>
-      withOptions(async ({ url, ...options }) => {
+      withOptions(async ({ url: _, ...options }) => {
         const archive = `${options.directory}-archive`
-        for (const disk of ["lost", "empty"]) {
-          await using titan = await serve({ ...options, archive, directory: `${options.directory}-${disk}` })
-          await titan.put("disk", disk)
-        }
-        const target = ["--id", "n1", "--peer", `n1=${url}`, "--data-dir", options.directory]
-        const { code, stderr } = await Effect.runPromise(runHere(["snapshot", "restore", archive, ...target]))
-        assert.notStrictEqual(code, 0)
-        assert.include(stderr, "several clusters")
+        await using first = await serve({ ...options, archive })
+        await first.put("a", "1")
+        await first.close()
+        await using second = await serve({ ...options, archive, directory: `${options.directory}-empty` })
+        assert.include(String(await failure(second.stopped)), `the archive has the history ${archive}/`)
       }),
     { tags: "slow" }
   )

@@ -59,5 +59,5 @@ describe("empty servers whose archive has the history of their cluster", () => {
       assert.strictEqual((yield* member("remove", "n3")).code, 0)
       yield* start("n3", "empty")
       assert.include((yield* member("add", "n3", n3)).stdout, "n3 is a voter")
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "long/faults" })
 })
