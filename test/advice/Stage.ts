@@ -112,7 +112,7 @@ const samples: Readonly<Record<string, string>> = {
 
 /** Returns the value of a word, given the flag or subcommand before it. */
 const fill = (word: string, before: string, { name }: Mention, files: string): string => {
-  if (word === "$time") return new Date().toISOString()
+  if (word === "$time" || before === "--restored-at") return new Date().toISOString()
   // No command may reach S3, so a directory stands for it, with one of its times.
   if (word.startsWith("s3://") || before === "--archive") return join(import.meta.dirname, "../fixtures/archive-1")
   if (before === "--at") return "2026-12-31T01:44:22Z"
