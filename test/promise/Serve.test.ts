@@ -112,9 +112,10 @@ describe("serve of titan-raft/promise", () => {
   it.live(
     "stops after a start with an empty disk, if its archive has the history of its cluster",
     () =>
-      withOptions(async ({ url: _, ...options }) => {
+      withOptions(async ({ url, ...options }) => {
         const archive = `${options.directory}-archive`
         await using first = await serve({ ...options, archive })
+        assert.strictEqual(first.url, url)
         await first.put("a", "1")
         await first.close()
         await using second = await serve({ ...options, archive, directory: `${options.directory}-empty` })
