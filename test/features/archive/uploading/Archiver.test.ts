@@ -367,7 +367,8 @@ describe.each([
     "reports a gap after a restart only if it is empty: %s",
     (isEmpty) =>
       Effect.gen(function*() {
-        const { archive, restart, status, stop } = yield* startOne()
+        // Only the timestamps in the log show the earlier archive, so the log must keep some.
+        const { archive, restart, status, stop } = yield* startOne({ settings: { ...settings, logTailEntriesMax: 10 } })
         yield* stop("n1")
         if (isEmpty) archive.objects.clear()
         yield* Effect.andThen(restart("n1"), TestClock.adjust("5 seconds"))
