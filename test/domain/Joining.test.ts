@@ -1,5 +1,6 @@
 /** Rule M8: an empty server has none of the rights of a former server with its id. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Compaction from "../../src/domain/Compaction.ts"
 import { ofVoters, unknown } from "../../src/domain/Configuration.ts"
 import { type Event, ticked } from "../../src/domain/Event.ts"
 import * as Joining from "../../src/domain/Joining.ts"
@@ -207,6 +208,21 @@ describe("a leader that a joiner asks", () => {
       assert.isTrue(overtakenBy(["n5", "n6"], 1 << 20).caughtUp)
       assert.isFalse(overtakenBy(["n5", "n6"], 1).caughtUp)
     })
+  })
+
+  it.each([
+    { logEntriesMax: 40 },
+    { logBytesMax: 40_000, snapshotBytes: 20_000 }
+  ])("has room for commands during its snapshots, although the joiner has died, with %o", (limits) => {
+    const cluster = withJoiner({ ...limits, logTailEntriesMax: 0 })
+    cluster.run(500, ({ message }) => message._tag !== "InstallSnapshot")
+    cluster.isolate("n4")
+    for (let count = 0; count < 100; count++) {
+      cluster.propose("n1", "x".repeat(1000))
+      cluster.settle()
+      assert.isFalse(Compaction.isFull(cluster.state("n1")), `after ${count} commands`)
+      for (const id of ["n1", "n2", "n3"]) if (cluster.state(id).isTakingSnapshot) cluster.takeSnapshot(id)
+    }
   })
 
   it("brings in two first members of five that start late", () => {
