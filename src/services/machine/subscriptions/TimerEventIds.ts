@@ -21,6 +21,7 @@ interface Fired {
   readonly name: string
   readonly atMs: number
   readonly origin?: string
+  readonly askedMs?: number
 }
 
 const Entry = Schema.Tuple([Schema.Int, Schema.Array(Schema.String)])
@@ -35,7 +36,11 @@ const hashOf = (label: string, content: Uint8Array | string): string =>
   process.getBuiltinModule("node:crypto").createHash("sha256").update(label).update(content).digest()
     .toString("hex", 0, idLength / 2)
 
-const firingOf = ({ atMs, name, origin = "" }: Fired): string => hashOf(`${origin} ${atMs} `, name)
+/**
+ * Uses the time that the handler gave. A schedule that catches up after a restore sets its timers
+ * in the past, so their `atMs` is moved to the present, and differs from the lost one.
+ */
+const firingOf = ({ askedMs, atMs, name, origin = "" }: Fired): string => hashOf(`${origin} ${askedMs ?? atMs} `, name)
 
 /** Returns the origin for the timers that a handler sets: its firing, or else its entry. */
 export const originOf = ({ index, term }: EntryId, fired: Fired | undefined): string =>

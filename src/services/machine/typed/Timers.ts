@@ -25,13 +25,17 @@ const Timer = Schema.Struct({
    * Names the command or the firing that has first set the timer (`TimerEventIds.ts`). Timers from
    * below the feature level for that have none.
    */
-  origin: Schema.optionalKey(Schema.String)
+  origin: Schema.optionalKey(Schema.String),
+  /** The time that the handler gave, if it was in the past. Only a timer with an origin has it. */
+  askedMs: Schema.optionalKey(Schema.Number)
 })
 export type Timer = typeof Timer.Type
 
-/** Copies a timer with another command. Its schema refuses an `origin` that is `undefined`. */
-export const withCommand = ({ atMs, name, origin }: Timer, command: Uint8Array): Timer =>
-  origin === undefined ? { name, atMs, command } : { name, atMs, command, origin }
+/** Copies a timer with another command. Its schema refuses a field that is `undefined`. */
+export const withCommand = ({ askedMs, atMs, name, origin }: Timer, command: Uint8Array): Timer => {
+  if (origin === undefined) return { name, atMs, command }
+  return askedMs === undefined ? { name, atMs, command, origin } : { name, atMs, command, origin, askedMs }
+}
 
 interface Waiting extends Timer {
   /** Numbers the timers as they are set. Timers with the same time fire in this order. */
@@ -126,12 +130,13 @@ export class Timers<C> implements Part {
     this.#bytes -= sizeOf(timer)
   }
 
-  #add({ atMs, command, name, origin }: Timer): void {
+  #add({ askedMs, atMs, command, name, origin }: Timer): void {
     const serial = this.#serial++
     const place = this.#heap.size
     const timer: Waiting = origin === undefined
       ? { name, atMs, command, serial, place }
       : { name, atMs, command, origin, serial, place }
+    if (askedMs !== undefined) Object.assign(timer, { askedMs })
     this.#byName.set(name, timer)
     this.#heap.settle(timer)
     this.#bytes += sizeOf(timer)
@@ -144,8 +149,10 @@ export class Timers<C> implements Part {
     const command = this.#codec.encode(given.command)
     const problem = textProblem(given.command, command)
     if (problem !== undefined) throw refused(`has an invalid command: ${problem}`)
-    const atMs = Math.max(this.#earliestMs, Math.ceil(given.atMs))
-    return origin === undefined ? { name, atMs, command } : { name, atMs, command, origin }
+    const askedMs = Math.ceil(given.atMs)
+    const atMs = Math.max(this.#earliestMs, askedMs)
+    if (origin === undefined) return { name, atMs, command }
+    return atMs === askedMs ? { name, atMs, command, origin } : { name, atMs, command, origin, askedMs }
   }
 
   /**

@@ -21,8 +21,13 @@ const Command = Schema.TaggedUnion({
 const Expired = Schema.Struct({ order: Schema.String })
 
 /** Its timers emit an event for each order, and then set the timer "next" for a second later. */
-const sweeping = (event: Schema.Codec<unknown, unknown> = Expired, eventOf = (order: string): unknown => ({ order })) =>
+const sweeping = (
+  event: Schema.Codec<unknown, unknown> = Expired,
+  eventOf = (order: string): unknown => ({ order }),
+  version = 1
+) =>
   StateMachine.make({
+    version,
     command: Command,
     result: Schema.Void,
     query: Schema.Void,
@@ -92,6 +97,32 @@ describe("a timer that fires again after a restore", () => {
       assert.notDeepEqual(ids[0], ids[1])
     }))
 
+  it.effect("keeps the ids of a fixed schedule that catches up on the times it has missed", () =>
+    Effect.gen(function*() {
+      const { layer } = StateMachine.make({
+        command: Schema.Int,
+        result: Schema.Void,
+        query: Schema.Void,
+        answer: Schema.Void,
+        event: Schema.Int,
+        state: Schema.Int,
+        initial: 0,
+        usesTime: true,
+        apply: (state, dueMs) => {
+          const bill = { atMs: dueMs + 1000, command: dueMs + 1000 }
+          return { state, result: undefined, events: [dueMs], timers: { bill } }
+        },
+        respond: () => {}
+      })
+      const lost = yield* started(1, undefined, { layer })
+      yield* lost.apply(StateMachine.codec(Schema.Int).encode(0))
+      const restored = yield* started(2, yield* lost.backup, { layer })
+      const ids = [yield* lost.fire(1000), yield* lost.fire(2000), yield* lost.fire(3000)]
+      const late = [yield* restored.fire(9000), yield* restored.fire(9001)]
+      const restarted = yield* started(3, yield* restored.backup, { layer })
+      assert.deepStrictEqual([...late, yield* restarted.fire(9002)], ids)
+    }))
+
   it.effect("keeps the id if a lost command had set it again for the same time", () =>
     Effect.gen(function*() {
       const { backup, lost } = yield* planned
@@ -142,7 +173,8 @@ describe("the id of a timer's event", () => {
 
   it.effect("outlasts a snapshot, a switch of versions and a recovery", () =>
     Effect.gen(function*() {
-      const { layer } = StateMachine.upgrade(sweeping(), sweeping(), { event: () => ({ order: "converted" }) })
+      const next = sweeping(Expired, undefined, 2)
+      const { layer } = StateMachine.upgrade(sweeping(), next, { event: () => ({ order: "converted" }) })
       const first = yield* started(1, undefined, { layer })
       yield* first.send(plan)
       const ids = yield* first.fire(1000)
