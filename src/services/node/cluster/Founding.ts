@@ -26,7 +26,8 @@ export const make = (
     report: (current) => {
       const isNew = wasUnused || levels.hold.isFounder
       const lacksLevel = levels.hasLevels && Levels.at(current.levels, current.commitIndex) === undefined
-      return isNew && lacksLevel ? { isFounding: true } : {}
+      // While a member holds upgrades, the level stays away even if all members are present.
+      return isNew && lacksLevel && levels.hold.holders(current).length === 0 ? { isFounding: true } : {}
     }
   }
 }

@@ -53,6 +53,14 @@ describe("a new cluster whose third server crashes before the first election", (
       yield* TestCluster.whileTimePasses(cluster.client.reconfigure([{ _tag: "Remove", id: "n3" }]))
       yield* assertReady(cluster)
     }))
+
+  it.effect("doesn't wait for that server while a member holds upgrades, because no level would follow", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withoutThird(KeyValueStore.layer)
+      yield* assertWaiting(cluster)
+      yield* cluster.restartWith("n1", { stateMachine: KeyValueStore.layer, holdUpgrades: true })
+      yield* assertReady(cluster)
+    }))
 })
 
 it.effect("servers that start with data at feature level 0 are ready while a member is down", () =>
