@@ -34,6 +34,7 @@ import { invalid, ServerError } from "./ServerError.ts"
 import * as ServerLayer from "./ServerLayer.ts"
 import * as ServerTransport from "./ServerTransport.ts"
 import type { Cluster } from "./settings/ClusterSettings.ts"
+import * as IgnoredSettings from "./settings/IgnoredSettings.ts"
 import { type Name, SettingNames } from "./settings/SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
 import * as ClusterLookup from "./start/ClusterLookup.ts"
@@ -133,6 +134,8 @@ const watched = ({ composition: { cluster, security }, isNew, membership }: Star
   Layer.effect(
     Server,
     Effect.gen(function*() {
+      // A refusal must fail the layer, because the server still answers after `running` fails.
+      if (!isNew) yield* IgnoredSettings.report(cluster, membership.directory)
       const stopped = yield* Deferred.make<never, Failure>()
       const untilStopped = Effect.flatMap(
         runUntilStopped(membership, isNew, security.follow),

@@ -86,15 +86,15 @@ describe("mistakes of a first cluster", () => {
     }))
 
   it.live(
-    "a list that has grown is reported, and the new servers join as their messages say",
+    "a list that has grown is refused, and the new servers join as their messages say",
     () =>
       play(async ({ peers, start, url, warnings }) => {
         const alone = await start(1, { peers: peers(1) })
         await alone.put("a", "1")
         await alone.close()
         assert.notInclude(warnings(), "is ignored")
-        await (await start(1)).get("a")
-        assert.include(warnings(), `To add n2 and n3, start each with an empty data directory, join ${url(1)}`)
+        assert.include(await failure(start(1)), `start each with an empty data directory, join ${url(1)}`)
+        await (await start(1, { peers: peers(1) })).get("a")
         assert.include(await stopped(start(2)), `start it with the option join: ["${url(1)}"]`)
         await start(2, { peers: { n2: url(2) }, join: [url(1)] })
         await replicated(url(2), "a")

@@ -14,6 +14,7 @@ import * as Security from "../../server/security/Security.ts"
 import { invalid, type ServerError } from "../../server/ServerError.ts"
 import * as ServerLayer from "../../server/ServerLayer.ts"
 import type { Cluster } from "../../server/settings/ClusterSettings.ts"
+import * as IgnoredSettings from "../../server/settings/IgnoredSettings.ts"
 import * as MisspeltVariables from "../../server/settings/MisspeltVariables.ts"
 import type { Values } from "../../server/settings/ServerSettings.ts"
 import * as SettingNames from "../../server/settings/SettingNames.ts"
@@ -138,7 +139,8 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
   const served = Effect.gen(function*() {
     yield* EffectiveSettings.log(cluster.id, Logging.resolveFormat(flags.logFormat))
     const { composition, isNew, membership } = yield* Startup.prepare(checked, Credentials.token(flags))
-    const untilHalted = runUntilStopped(membership, isNew, composition.security.follow)
+    const reported = isNew ? Effect.void : IgnoredSettings.report(cluster, composition.directory)
+    const untilHalted = Effect.andThen(reported, runUntilStopped(membership, isNew, composition.security.follow))
     const run = (options: typeof composition) =>
       (flags.stopWithParent ? Effect.raceFirst(untilHalted, parentGone) : untilHalted).pipe(
         Effect.onInterrupt(() => beforeStop(options.directory)),

@@ -16,7 +16,6 @@ import { LocalSql } from "../ports/LocalSql.ts"
 import type { ServerError } from "../ServerError.ts"
 import { Peers } from "../ServerTransport.ts"
 import * as ClusterSettings from "../settings/ClusterSettings.ts"
-import * as IgnoredSettings from "../settings/IgnoredSettings.ts"
 import * as ClusterLookup from "./ClusterLookup.ts"
 import * as RefusedCopy from "./RefusedCopy.ts"
 
@@ -162,7 +161,6 @@ export const runUntilStopped = Effect.fnUntraced(function*<E>(
     cluster: (yield* status).clusterId,
     directory
   })
-  if (!isNew) yield* IgnoredSettings.report(cluster, directory)
   const joined = isNew ? Effect.void : ClusterLookup.joinIfUnknown(options)
   yield* ClusterLookup.storeName(options, (yield* status).clusterId)
   return yield* Effect.raceAllFirst([
