@@ -245,8 +245,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "access",
     bug: "a reload keeps the former rights of a token whose line has lost its last right",
     file: "src/server/security/Security.ts",
-    find: "load: reloadTokens(path, parse)",
-    replace: "load: loadTokens(path, parse)",
+    find: "parse(text, (problem) => problems.push(problem))",
+    replace: "parse(text)",
     caughtBy: "tests",
     tests: security,
     property: /revoke a token at a reload/

@@ -38,20 +38,34 @@ export const readPublic = (name: string, given: string): Effect.Effect<string, S
  */
 const forbiddenBits = 0o027
 
+const writingBits = 0o022
+
+/** Access of other users to a secret file. */
+export interface Exposure {
+  readonly problem: string
+  readonly isWritable: boolean
+}
+
+/** Returns `undefined` if the file has none of the forbidden bits. */
+export const exposureOf = Effect.fnUntraced(function*(
+  name: string,
+  path: string
+): Effect.fn.Return<Exposure | undefined, SettingsError> {
+  const { mode } = yield* reading(name, path, () => stat(path))
+  if (process.platform === "win32" || (mode & forbiddenBits) === 0) return undefined
+  const octal = (mode & 0o777).toString(8).padStart(4, "0")
+  return {
+    problem: `${name} ${path}: others may read or change it (mode ${octal}): chmod 600 ${shellWord(path)}`,
+    isWritable: (mode & writingBits) !== 0
+  }
+})
+
 /** Reads a secret file. Refuses it if users other than its owner and group can read it. */
 export const readSecret = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
   Effect.gen(function*() {
-    const text = PemText.textIn(path)
-    if (text !== undefined) return Redacted.make(text)
-    const { mode } = yield* reading(name, path, () => stat(path))
-    if (process.platform !== "win32" && (mode & forbiddenBits) !== 0) {
-      return yield* invalid(
-        `${name} ${path}: others may read or change it (mode ${
-          (mode & 0o777).toString(8).padStart(4, "0")
-        }): chmod 600 ${shellWord(path)}`
-      )
-    }
-    return Redacted.make(yield* reading(name, path, async () => TextFile.decode(await readFile(path))))
+    const exposure = PemText.textIn(path) === undefined ? yield* exposureOf(name, path) : undefined
+    if (exposure !== undefined) return yield* invalid(exposure.problem)
+    return Redacted.make(yield* readPublic(name, path))
   })
 
 /** Returns a text that changes when one of the files changes, including the target of a link. */

@@ -208,32 +208,45 @@ const loadTokens = Effect.fnUntraced(function*(
 })
 
 /**
- * Loads the tokens again. An invalid line stops a start, but here it only loses its token. Keeping
- * the former file would leave in force what the operator has just taken away, in any line.
+ * Loads the tokens again. An invalid line or a wrong mode stops a start, but not a reload. Keeping
+ * the former file would leave in force what the operator has just taken away. A file that others
+ * may change can only take away, so it keeps just those of its lines that are `inForce`.
  */
 const reloadTokens = Effect.fnUntraced(function*(
   path: string,
-  parse: TokenFile.Parse
+  parse: TokenFile.Parse,
+  inForce: ReadonlySet<Tokens.Entry>
 ): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
+  const name = (yield* SettingNames)("tokens")
+  const exposure = yield* SecretFile.exposureOf(name, path)
+  const text = yield* SecretFile.readPublic(name, path)
   const problems: Array<string> = []
-  const entries = yield* loadTokens(path, (text) => parse(text, (problem) => problems.push(problem)))
-  for (const problem of problems) {
-    const text =
-      "an invalid line of the tokens is ignored, and grants nothing: correct it, or this server can't start again"
-    yield* Effect.annotateLogs(Effect.logError(text), { path, problem })
-  }
-  return entries
+  const entries = parse(text, (problem) => problems.push(problem))
+  if ("problem" in entries) return yield* invalid(`${name} ${path}: ${entries.problem}`)
+  const report = (what: string, problem: string): Effect.Effect<void> =>
+    Effect.annotateLogs(Effect.logError(`${what}: correct it, or this server can't start again`), { path, problem })
+  for (const problem of problems) yield* report("an invalid line of the tokens is ignored, and grants nothing", problem)
+  if (exposure === undefined) return entries
+  if (!exposure.isWritable) return yield* Effect.as(report("others may read the tokens", exposure.problem), entries)
+  yield* report("others may change the tokens, so new and changed lines grant nothing", exposure.problem)
+  // The parser returns the same object for an unchanged line.
+  return entries.filter((entry) => inForce.has(entry))
 })
 
 const openTokens = Effect.fnUntraced(function*(path: string) {
   const seen = yield* SecretFile.fingerprint([path])
   const parse = TokenFile.makeParser()
-  const tokens = new Tokens.Tokens(yield* loadTokens(path, parse))
+  let inForce = yield* loadTokens(path, parse)
+  const tokens = new Tokens.Tokens(inForce)
   const follow = FileReload.follow({
     what: "tokens",
     paths: [path],
-    load: reloadTokens(path, parse),
-    apply: (entries) => Effect.sync(() => tokens.replace(entries))
+    load: Effect.suspend(() => reloadTokens(path, parse, new Set(inForce))),
+    apply: (entries) =>
+      Effect.sync(() => {
+        inForce = entries
+        tokens.replace(entries)
+      })
   }, seen)
   return { tokens, follow }
 })
