@@ -61,7 +61,7 @@ export interface ServeOptions extends Omit<Options, "archive" | "listen">, Store
   /**
    * The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. With `false`,
    * Titan has no port of its own, and an HTTP server of the program passes Titan's requests on with
-   * `handler` or `attach`. Several servers then need `tls`.
+   * `handler` or `attach`. Several servers then need `tokens` and `tls`.
    */
   readonly listen?: string | false | undefined
   /** Aborts the server's startup. It has no effect on a server that has started. */
@@ -198,8 +198,8 @@ export const start = async (options: ServeOptions | WithDataDir): Promise<{
   signal?.throwIfAborted()
   const programServers = new ProgramServers.ProgramServers({
     isOnly: listen === false,
-    hasTls: (options.tls ?? options.tlsCert) !== undefined,
-    hasTokens: options.tokens !== undefined,
+    hasTls: Boolean(options.tls ?? options.tlsCert),
+    hasTokens: Boolean(options.tokens),
     allowPlaintext: (options.allowPlaintext ?? options.allowPlaintextFromAnywhere) === true
   })
   // The cast is safe: the layer's type requires `directory`, but it accepts `dataDir` too.

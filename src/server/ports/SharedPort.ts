@@ -58,9 +58,10 @@ export const check = (
   name: Name
 ): Effect.Effect<void, SettingsError> => {
   if (option === undefined || isDevelopment()) return Effect.void
-  // With `listen: false`, the program may share no port at all, so `ProgramServers.ts` asks for
+  // A single server with `listen: false` may share no port at all, so `ProgramServers.ts` asks for
   // tokens only when it does.
-  if (option === "routes" && !hasTokens) return Effect.fail(invalid(`routes: ${needsTokens(name("tokens"))}`))
+  const isShared = option === "routes" || hasCallers
+  if (isShared && !hasTokens) return Effect.fail(invalid(`${option}: ${needsTokens(name("tokens"))}`))
   return hasCallers && !hasTls ? Effect.fail(needsTls(option, name)) : Effect.void
 }
 

@@ -110,6 +110,23 @@ describe("a server that is attached to a program's HTTP server without TLS", () 
       assert.strictEqual(yield* upgradeStatus(titan.url, "/raft"), 101)
     }))
 
+  it.live("takes tokens: null for no tokens", () =>
+    Effect.gen(function*() {
+      const options = { ...yield* single, tokens: null as never }
+      const titan = yield* Effect.acquireRelease(
+        Effect.promise(() => serve(options)),
+        (titan) => Effect.promise(() => titan.close())
+      )
+      assert.throws(() => titan.attach(createServer()), /needs tokens/)
+    }))
+
+  it.live("refuses to start without tokens if other servers can reach it only on a shared port", () =>
+    Effect.gen(function*() {
+      const options = { ...yield* firstOfTwo, listen: false } as const
+      const refusal = yield* Effect.promise(() => serve(options).then((titan) => titan.close(), String))
+      assert.match(String(refusal), /listen: false: .* needs tokens/)
+    }))
+
   it.live("refuses to start if it lists other servers, and has no port of its own", () =>
     Effect.gen(function*() {
       const options = { ...yield* firstOfTwo, ...yield* withTokens, listen: false } as const
