@@ -106,6 +106,8 @@ const namesIn = (directory: string): ReadonlyArray<string> => {
   }
 }
 
+export const hasLog = (directory: string): boolean => namesIn(directory).some(isSegmentName)
+
 const describe = ({ folder, path, risk }: Found): string =>
   `${path} is in ${folder}, which builds or installations ${risk === "Certain" ? "delete" : "may delete"}`
 
@@ -130,7 +132,7 @@ const refusal = (directory: string, setting: string): string | undefined => {
  * that an existing server still starts.
  */
 export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined =>
-  namesIn(serverDirectory).some(isSegmentName) ? undefined : refusal(directory, setting)
+  hasLog(serverDirectory) ? undefined : refusal(directory, setting)
 
 /** Like `problem`, for backups or an archive. Accepts a directory that has any content. */
 export const backupProblem = (directory: string, setting: string): string | undefined =>

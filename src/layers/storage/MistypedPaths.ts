@@ -40,8 +40,8 @@ export const problem = (path: string): string | undefined => {
   if (mistake === undefined) return undefined
   if (!existsSync(path)) return `the path ${mistake.text}. Nothing was created`
   const absolute = resolve(path).replace(/:[^/:@]+@/, ":…@")
-  return `the path ${mistake.text}. ${absolute} exists, and may have data of an earlier run: move that to the ` +
-    "intended place first"
+  return `the path ${mistake.text}. ${absolute} exists, and may have data of an earlier run: move its ` +
+    "files to the intended place first"
 }
 
 /** Like `problem`, for an optional setting, whose name begins the message. */

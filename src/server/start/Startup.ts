@@ -62,7 +62,20 @@ const checkDefaultDirectory = Effect.fnUntraced(function*(directory: string) {
   return yield* invalid(
     `${(yield* SettingNames)("directory")}: missing, and there is no ${resolve(directory)}. Give an absolute path ` +
       "outside of the deployed files. If this server has run before, its data is in the folder titan-data of its " +
-      "former working directory; move that folder to the new path"
+      "former working directory; move the files of that folder to the new path"
+  )
+})
+
+/**
+ * Refuses a new server whose directory contains the default one. `mv titan-data /var/lib/titan` has
+ * that result if its target exists, and the server would start empty beside its data.
+ */
+const checkMovedDirectory = Effect.fnUntraced(function*(directory: string) {
+  const moved = resolve(directory, complete({}).directory)
+  if (!DisposableFolders.hasLog(moved) || DisposableFolders.hasLog(directory)) return
+  return yield* invalid(
+    `${(yield* SettingNames)("directory")}: ${resolve(directory)} has no data, but ${moved} has. ` +
+      "Give that path, or move its files up by one folder"
   )
 })
 
@@ -117,7 +130,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
       (token) => ({ tls: { ca: security.tls && String(security.tls.options().ca) }, token })
     )
   }
-  if (!isDirectoryGiven) yield* checkDefaultDirectory(directory)
+  yield* isDirectoryGiven ? checkMovedDirectory(directory) : checkDefaultDirectory(directory)
   yield* awaitPredecessor(directory, cluster)
   const { clusterId, isNew, isToBeAdded = false } = yield* ClusterLookup.findClusterId(membership)
   const mayBegin = isNew && !isToBeAdded && cluster.begins._tag === "Bootstrap"

@@ -115,4 +115,14 @@ describe("the default data directory", () => {
       yield* program
       assert.isNotEmpty(readdirSync("titan-data"))
     }))
+
+  it.live("is noticed if it was moved into the new data directory, instead of to its place", () =>
+    Effect.gen(function*() {
+      const options = yield* single
+      const start = (directory: string) => quietly(Effect.provide(Effect.void, Server.layer({ ...options, directory })))
+      const moved = join(options.directory, "titan-data")
+      yield* start(moved)
+      assert.include((yield* Effect.flip(start(options.directory))).message, `has no data, but ${moved} has`)
+      assert.deepStrictEqual(readdirSync(options.directory), ["titan-data"])
+    }))
 })
