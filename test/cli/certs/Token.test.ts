@@ -32,12 +32,12 @@ describe("titan token new --only", () => {
         const path = join(yield* Titan.directory, "tokens")
         const { line } = Tokens.create("pay", "write", { only: ["büro/", "read:lock:a*"] })
         writeFileSync(path, encode(`${line.replaceAll(" ", "\t")}\t\r\n`), { mode: 0o600 })
-        const { code } = yield* create(path, ...only("shop/", "queue:emails", "read:config/", "shop/", "%27a%2C%20é"))
+        const { code } = yield* create(path, ...only("shop/", "queue:emails", "read:config/", "shop/", "%27a%2C%20é/"))
         assert.deepStrictEqual(
           [code, rightsIn(readFileSync(path))],
           [0, [
             "write:büro/ read:lock:a*",
-            "write:shop/ write:queue:emails read:config/ write:%27a%2C%20é"
+            "write:shop/ write:queue:emails read:config/ write:%27a%2C%20é/"
           ]]
         )
       }))
@@ -60,6 +60,7 @@ describe("titan token new --only", () => {
         [only("shop/,queue:a"), "a space or a comma"],
         [only("queues:a"), "must be one of prefix, queue"],
         [only("*", "shop/"), "write:* covers all data, so the other rights limit nothing"],
+        [only("caf%C3%A9"), "write prefix:caf%C3%A9. Otherwise"],
         [only("shop/", "read:emails"), "write read:prefix:emails. Otherwise write read:emails/"],
         [only("_titan/"), "covers the queues, locks and jobs of all teams"],
         [only("admin:shop/"), "the token's role is write"],
