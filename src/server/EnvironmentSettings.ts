@@ -98,7 +98,7 @@ export const read = Effect.fnUntraced(function*(options: Options.Given) {
   const name: SettingNames.Name = (setting) =>
     Object.hasOwn({ ...values, ...raft }, setting) ? given.name(setting) : SettingNames.variable(setting)
   const all = { ...yield* variables, ...values }
-  const misspelt = MisspeltVariables.problem(process.env, all)
+  const misspelt = MisspeltVariables.problem(process.env, { ...all, archive: given.description.archive ?? all.archive })
   if (misspelt !== undefined) return yield* Effect.fail(configError(misspelt))
   return {
     description: { ...given.description, values: all },

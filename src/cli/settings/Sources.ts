@@ -13,7 +13,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import * as PemText from "../../layers/wire/PemText.ts"
-import { isOfKubernetes } from "../../server/settings/MisspeltVariables.ts"
+import { isFromTitan, isOfKubernetes } from "../../server/settings/MisspeltVariables.ts"
 import { unixLines } from "../../server/settings/ValidValues.ts"
 import { variableName } from "../../server/settings/VariableName.ts"
 import { nearest } from "../../support/KnownOptions.ts"
@@ -82,12 +82,6 @@ const findFile = (args: ReadonlyArray<string>, environment: Opened["environment"
 /** Returns whether the command has a settings file. */
 export const hasFile = (args: ReadonlyArray<string>, environment: Opened["environment"]): boolean =>
   findFile(args, environment) !== undefined
-
-/**
- * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call
- * `titan`, which must not report them as unknown settings.
- */
-const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB|DEV)_/.test(name)
 
 /**
  * Returns a warning for each variable that looks like a setting but belongs to no loaded command.

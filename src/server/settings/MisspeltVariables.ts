@@ -4,7 +4,7 @@
  * would notice before the data is lost.
  */
 import { nearest } from "../../support/KnownOptions.ts"
-import { type Key, keys, type Values } from "./ServerSettings.ts"
+import { type Key, keys } from "./ServerSettings.ts"
 import { variable } from "./SettingNames.ts"
 
 const prefix = "TITAN_"
@@ -23,8 +23,14 @@ const protecting: ReadonlyArray<Key> = [
   "tokens"
 ]
 
-/** These variables of clients resemble `TITAN_TOKENS`. */
-const ofClients = new Set(["TITAN_TOKEN", "TITAN_TOKEN_FILE"])
+/** Variables with the token of a client resemble `TITAN_TOKENS`. */
+const isOfClient = (name: string): boolean => /^TITAN_TOKEN(?:_|$)/.test(name)
+
+/**
+ * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call
+ * `titan`, which must not report them as unknown settings.
+ */
+export const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB|DEV)_/.test(name)
 
 /**
  * Recognizes the variables that Kubernetes adds to every container if a service is called `titan`
@@ -37,14 +43,14 @@ export const isOfKubernetes = (name: string, value: string): boolean =>
 /** Returns the problem if a variable resembles that of a protecting setting which has no value. */
 export const problem = (
   environment: Readonly<Record<string, string | undefined>>,
-  values: Values
+  values: Partial<Record<Key, unknown>>
 ): string | undefined => {
   const known = keys.map((key) => variable(key).slice(prefix.length))
   for (const [name, value = ""] of Object.entries(environment)) {
     const given = name.slice(prefix.length)
     if (!name.startsWith(prefix) || known.includes(given)) continue
-    if (ofClients.has(name) || isOfKubernetes(name, value)) continue
-    const meant = `${prefix}${nearest(given, known) ?? ""}`
+    if (isOfClient(name) || isFromTitan(name) || isOfKubernetes(name, value)) continue
+    const meant = `${prefix}${nearest(given, known) ?? (given.startsWith("BACKUP") ? "BACKUP_DIR" : "")}`
     const key = protecting.find((one) => variable(one) === meant)
     if (key !== undefined && values[key] === undefined) {
       return `${name} is no setting; did you mean ${meant}? Correct it, or give it a name without ${prefix}`

@@ -1,8 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { vi } from "vitest"
 import * as Commands from "../../../src/cli/Commands.ts"
 import * as Setting from "../../../src/cli/settings/Setting.ts"
+import { Archive } from "../../../src/features/archive/Archive.ts"
+import * as EnvironmentSettings from "../../../src/server/EnvironmentSettings.ts"
 import * as Server from "../../../src/server/Server.ts"
 import { problem } from "../../../src/server/settings/MisspeltVariables.ts"
 import { run } from "../../cli/titan.ts"
@@ -11,6 +14,7 @@ describe("a variable that is no setting", () => {
   it.each([
     ["TITAN_BACKUP_PATH", "TITAN_BACKUP_DIR"],
     ["TITAN_BACKUPDIR", "TITAN_BACKUP_DIR"],
+    ["TITAN_BACKUPS", "TITAN_BACKUP_DIR"],
     ["TITAN_ARCHIVE_URL", "TITAN_ARCHIVE"],
     ["TITAN_PEER", "TITAN_PEERS"],
     ["TITAN_JOINS", "TITAN_JOIN"],
@@ -23,6 +27,20 @@ describe("a variable that is no setting", () => {
     const environment = { TITAN_ARCHIVE_URL: "x", TITAN_URL: "x", TITAN_PEERS_PORT: "tcp://127.0.0.1:1", PEER: "x" }
     assert.isUndefined(problem(environment, { archive: "/archive" }))
   })
+
+  it("is accepted if it holds a client's token, or if Titan sets it for the commands that it runs", () => {
+    assert.isUndefined(problem({ TITAN_TOKEN_APP: "x", TITAN_JOB_ID: "x" }, {}))
+  })
+
+  it.live("is accepted if it resembles TITAN_ARCHIVE, and the program has an archive of its own", () =>
+    Effect.gen(function*() {
+      yield* Effect.acquireRelease(
+        Effect.sync(() => vi.stubEnv("TITAN_ARCHIVE_BUCKET", "shop")),
+        () => Effect.sync(() => vi.unstubAllEnvs())
+      )
+      const { description } = yield* EnvironmentSettings.read({ archive: Layer.effect(Archive, Effect.never) })
+      assert.isDefined(description.archive)
+    }))
 
   it("is never a variable of another command", async () => {
     await Commands.loadAll()
