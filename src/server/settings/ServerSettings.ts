@@ -64,7 +64,7 @@ const cluster = {
     type: "directory",
     default: "./titan-data",
     meaning:
-      "Data directory of the server, best as an absolute path; the default must exist, unless titan runs without arguments"
+      "Data directory of the server, best as an absolute path; only a start without any arguments creates the default"
   },
   join: {
     flag: "join",
