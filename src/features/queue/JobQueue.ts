@@ -58,7 +58,7 @@ export type { JobWorker } from "./model/WorkerName.ts"
  * | workers join, `pause` | 256 KiB, or 1/64 of a large store | the worker retries |
  * | `progress`, `log`, `errors` | an eighth of the limit | they are dropped |
  * | steps of a job that has none yet | an eighth | the job is delayed by 30 seconds before its first step |
- * | steps of other jobs, and a first step that has run | a quarter | the step waits. After 30 seconds, it gives its worker and turn to waiting jobs. Its result is then lost, so **its function runs again** with the same `key`, as do unfinished steps beside it, which are aborted |
+ * | steps of other jobs, and a first step that has run | a quarter; half for records of a few hundred bytes, such as the end of a wait | the step waits. After 30 seconds, it gives its worker and turn to waiting jobs. Its result is then lost, so **its function runs again** with the same `key`, as do unfinished steps beside it, which are aborted |
  * | results of children above 256 bytes, in their parent's queue | an eighth; a quarter for the last child; half to finish the oldest flow | the result waits |
  * | other results and errors above 256 bytes | a quarter | the result waits; an error is shortened |
  * | other ends, `retry`, `remove`, `drain`, `delete` | unlimited | |

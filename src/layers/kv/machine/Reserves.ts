@@ -11,8 +11,16 @@ const inQueue = (rest: string): RegExp => new RegExp(`^${allQueues}[^/]*/(?:${re
 
 const payloads = inQueue("jobs/|schedules/")
 const reports = inQueue("logs/|running/")
+const steps = inQueue("steps/")
 const delayed = inQueue("delayed/")
 const waiting = inQueue("waiting/|groups/waiting/")
+
+/**
+ * Records of steps up to this size, without their key, get the largest reserve. A workflow must
+ * write some after each wait. If large results could use up their room, no job would reach its end
+ * and free any.
+ */
+const shortStepBytesMax = 512
 
 /**
  * Returns by how much a change may exceed a limit, as a fraction of that limit. The closer a change
@@ -23,6 +31,7 @@ const waiting = inQueue("waiting/|groups/waiting/")
 const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
   if (!key.startsWith(allQueues) && flow === undefined) return 0
   if (payloads.test(key)) return 0
+  if (steps.test(key) && after - key.length <= shortStepBytesMax) return 1 / 2
   if (flow === undefined) return reports.test(key) ? 1 / 8 : 1 / 4
   if (flow.isOldest && used + flow.missing * after <= max * (1 + 1 / 2)) return 1 / 2
   return flow.missing === 1 ? 1 / 4 : 1 / 8

@@ -8,14 +8,12 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { once } from "node:events"
-import { onTestFinished } from "vitest"
 import { keysOf } from "../../../../../../src/features/queue/model/QueueKeys.ts"
 import { KeyValueClient } from "../../../../../../src/layers/kv/KeyValueClient.ts"
 import * as Queue from "../../../../../../src/promise/Queue.ts"
 import * as Runner from "../../../../../../src/promise/Runner.ts"
 import { whileTimePasses as run } from "../../../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueuesWith } from "../../../QueueProcesses.ts"
-import { allowStepsInWork } from "../olderWork.ts"
 
 describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
   const start = Effect.fnUntraced(function*(length: number, options: { readonly group?: string } = {}) {
@@ -31,10 +29,9 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
 
   it.effect("postpones new jobs, so that the others finish and no step runs twice", () =>
     Effect.gen(function*() {
-      onTestFinished(allowStepsInWork())
       const { counts, fetch, finish, jobs } = yield* start(50)
       yield* inBackground(
-        jobs.work(
+        jobs.workflow(
           (_, job) =>
             Effect.all([job.step("fetch", fetch), job.sleep("nap", "1 minute"), job.step("finish", finish)], {
               discard: true
@@ -69,10 +66,9 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
     "takes %s from steps without room, if all jobs have begun before",
     ([, options]) =>
       Effect.gen(function*() {
-        onTestFinished(allowStepsInWork())
         const { counts, fetch, finish, jobs } = yield* start(30, options)
         yield* inBackground(
-          jobs.work(
+          jobs.workflow(
             (_, job) =>
               Effect.all([job.sleep("first", 5000), job.step("fetch", fetch), job.sleep("nap", 5000), finish], {
                 discard: true
