@@ -170,8 +170,9 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
    * Aborts when `close` is called. Work that never ends by itself, such as a loop under a lock,
    * should then stop.
    *
-   * A job, step or scheduled run that returns after it has read `aborted` as true, or has listened
-   * for the abort, counts as interrupted. Titan can't see that for a signal from `AbortSignal.any`.
+   * A job, step or scheduled run that returns after it has read `aborted` as true, has listened
+   * for the abort, or has passed this signal to `AbortSignal.any`, counts as interrupted. Work that
+   * stops because of a flag or signal that was made outside of it must throw.
    */
   readonly closing: AbortSignal
 }

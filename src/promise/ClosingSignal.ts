@@ -19,9 +19,17 @@ export class CutShort extends RetryLater {
   }
 }
 
+interface Work {
+  /** True once the work has seen the signal aborted, has listened to it, or has derived another. */
+  isAware: boolean
+  /** For a step, the handler or step around it, which may pass on what it learns. */
+  readonly outer: Work | undefined
+}
+
+const mayKnow = (work: Work | undefined): boolean => work !== undefined && (work.isAware || mayKnow(work.outer))
+
 export class ClosingSignal {
-  /** `isAware` is set once the work has seen the signal aborted, or has listened for that. */
-  readonly #current = new AsyncLocalStorage<{ isAware: boolean }>()
+  readonly #current = new AsyncLocalStorage<Work>()
   readonly #controller = new AbortController()
   #isAborted = false
   readonly signal: AbortSignal = this.#controller.signal
@@ -36,10 +44,28 @@ export class ClosingSignal {
       if (this.#isAborted) this.#note()
       return this.#isAborted
     }
+    const throwIfAborted = (): void => {
+      if (get()) throw this.signal.reason
+    }
+    // `AbortSignal.any` calls no method of the signal. It only reads Node's internal fields.
+    for (const field of Object.getOwnPropertySymbols(this.signal)) this.#noteReads(field)
     Object.defineProperties(this.signal, {
+      throwIfAborted: { value: throwIfAborted, configurable: true, writable: true },
       aborted: { get, configurable: true },
       addEventListener: { value: addEventListener, configurable: true, writable: true }
     })
+  }
+
+  #noteReads(field: symbol): void {
+    let value: unknown = Reflect.get(this.signal, field)
+    const get = (): unknown => {
+      this.#note()
+      return value
+    }
+    const set = (given: unknown): void => {
+      value = given
+    }
+    Reflect.defineProperty(this.signal, field, { get, set })
   }
 
   #note(): void {
@@ -58,11 +84,14 @@ export class ClosingSignal {
     this.#current.exit(() => this.#controller.abort(reason))
   }
 
-  /** Runs work, and rejects with `CutShort` if it has returned after it could see the abort. */
-  readonly unlessCut = async <A>(work: () => Promise<A> | A): Promise<A> => {
-    const state = { isAware: false }
+  /**
+   * Runs work, and rejects with `CutShort` if it has returned after it could see the abort. A step
+   * can also see it through the code around it.
+   */
+  readonly unlessCut = async <A>(work: () => Promise<A> | A, kind?: "step"): Promise<A> => {
+    const state: Work = { isAware: false, outer: kind === "step" ? this.#current.getStore() : undefined }
     const result = await this.#current.run(state, work)
-    if (state.isAware && this.#isAborted) throw new CutShort()
+    if (this.#isAborted && mayKnow(state)) throw new CutShort()
     return result
   }
 }

@@ -175,7 +175,13 @@ export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) =
   Effect.runForkWith(attempt.context)(defer(cleaning))
 }
 
-export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: string) => Promise<boolean> } => {
+interface StepsOfAttempt extends Steps {
+  readonly patched: (name: string) => Promise<boolean>
+  /** Call this once the handler has returned. It is no method of the job. */
+  readonly awaitForgotten: () => Promise<void> | undefined
+}
+
+export const stepsOf = (attempt: Attempt): StepsOfAttempt => {
   const { context, mayBeCut, readReason, steps, unlessCutByClosing } = attempt
   let host: StepHost | undefined
   const call = <A>(effect: Effect.Effect<A, unknown>, kind: "step" | "wait" = "wait"): Promise<A> =>
@@ -206,7 +212,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
     step: (name, work, options = {}) => {
       const here = contextOfStep(attempt)
       const whole = (key: string, within: StepWork) =>
-        unlessStopped(async () => unlessCut(await here(within, () => unlessCutByClosing(() => work({ key })))))
+        unlessStopped(async () => unlessCut(await here(within, () => unlessCutByClosing(() => work({ key }), "step"))))
       const problem = functionProblem(work, `job.step("charge", () => charge(id))`)
       return call(
         checked(steps, options, retryNames, () => step(steps(), name, plainJson, options, whole), problem),
@@ -220,7 +226,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
       const begin = () =>
         transaction(steps(), name, plainJson, options, (seal, within) => {
           const sealed = async (own: TransactionOf<typeof database>, tx: Transaction): Promise<void> => {
-            const result = unlessCut(await unlessCutByClosing(() => body(own)))
+            const result = unlessCut(await unlessCutByClosing(() => body(own), "step"))
             const { condition, operation } = await Effect.runPromiseWith(context)(seal(result))
             await tx.require(condition)
             await tx.store(operation)
@@ -230,6 +236,7 @@ export const stepsOf = (attempt: Attempt): Steps & { readonly patched: (name: st
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return call(checked(steps, options, retryNames, begin, problem), "step") as never
     },
+    awaitForgotten: () => host?.awaitForgotten(),
     patched: (name) => call(patched(steps(), name)),
     sleep: (name, until) => call(sleep(steps(), name, until)),
     waitFor: (name, options = {}) => {

@@ -373,11 +373,14 @@ const attempting =
       })
       const fork = (effect: Effect.Effect<void>) => Effect.runForkWith(context)(untilDisposed(effect))
       const locks = new JobLocks(fork, lockWarning(steps), untilEnded)
-      const begin = (given: RunningJob, mayBeCut: () => boolean) => {
+      const begin = async (given: RunningJob, mayBeCut: () => boolean) => {
         const readReason = (): unknown => given.signal.reason
         const attempt = { context, controller, locks, mayBeCut, readReason, steps, unlessCutByClosing }
-        const whole = Object.assign(given, stepsOf(attempt), { defer: deferOf(attempt, defer) })
-        return unlessCutByClosing(() => perform(payload, whole))
+        const { awaitForgotten, ...methods } = stepsOf(attempt)
+        const whole = Object.assign(given, methods, { defer: deferOf(attempt, defer) })
+        const result = await unlessCutByClosing(() => perform(payload, whole))
+        await awaitForgotten()
+        return result
       }
       const work = () => locks.enter(() => noticingEnd(running, begin, finish))
       return untilSettled(work, controller, ending)

@@ -83,6 +83,7 @@ const forWork = (error: unknown): unknown => isCopy(error) ? error : forCaller(e
 export class StepHost implements Host {
   readonly #attempt: Attempt
   readonly #ignored = new Map<object, unknown>()
+  readonly #forgotten = new Map<object, Promise<void>>()
   /**
    * The `reject` functions of steps and waits whose promises were left pending when the run ended.
    * A step that still runs may be awaiting one of these calls.
@@ -128,6 +129,17 @@ export class StepHost implements Host {
     if (this.signal.aborted) errors.delete(this.signal.reason)
     if (this.#refusal !== undefined) errors.delete(this.#refusal)
     return errors
+  }
+
+  /**
+   * Waits for the steps that a workflow has returned without awaiting. The job would otherwise
+   * complete while they run or retry, and their errors would be lost. A handler that has got the
+   * error of another step may skip parallel ones on purpose.
+   */
+  async awaitForgotten(): Promise<void> {
+    const steps = this.#attempt.steps()
+    if (!steps.rules.hidesOwnErrors || steps.suspension !== undefined || steps.hasSeenFailure) return
+    for (const settled of this.#forgotten.values()) await settled
   }
 
   /**
@@ -205,6 +217,7 @@ export class StepHost implements Host {
         succeed(exit.value)
       })
     })
-    return result.watch({ onAwait: () => locks.noteAwait(call), ignored: this.#ignored })
+    const forgotten = kind === "step" ? this.#forgotten : undefined
+    return result.watch({ onAwait: () => locks.noteAwait(call), ignored: this.#ignored, forgotten })
   }
 }

@@ -9,6 +9,11 @@ export interface Watcher {
   readonly onAwait: () => void
   /** The errors of the rejected promises that no code has awaited. */
   readonly ignored: Map<object, unknown>
+  /**
+   * Collects the pending promises that no code has awaited or given a `catch`. Each maps to a
+   * promise that resolves when it has settled.
+   */
+  readonly forgotten: Map<object, Promise<void>> | undefined
 }
 
 export class StepPromise<A> extends Promise<A> {
@@ -17,9 +22,12 @@ export class StepPromise<A> extends Promise<A> {
 
   watch(watcher: Watcher): this {
     this.#watcher = watcher
-    void super.then(undefined, (error: unknown) => {
+    const onSettled = (): void => void watcher.forgotten?.delete(this)
+    const settled = super.then(onSettled, (error: unknown) => {
+      onSettled()
       if (!this.#isAwaited) watcher.ignored.set(this, error)
     })
+    watcher.forgotten?.set(this, settled)
     return this
   }
 
@@ -32,7 +40,8 @@ export class StepPromise<A> extends Promise<A> {
     if (this.#watcher === undefined) return derived
     this.#isAwaited = true
     this.#watcher.ignored.delete(this)
+    this.#watcher.forgotten?.delete(this)
     this.#watcher.onAwait()
-    return derived.watch(this.#watcher)
+    return derived.watch(typeof onError === "function" ? { ...this.#watcher, forgotten: undefined } : this.#watcher)
   }
 }

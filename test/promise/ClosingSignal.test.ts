@@ -31,9 +31,31 @@ describe("a job whose client closes", () => {
     assert.strictEqual(await jobs.result("a"), "attempt 1")
   })
 
+  it("goes to another worker if it has returned on a signal that AbortSignal.any has made", async () => {
+    const { close, first, jobs } = await startClosing()
+    void first.queue("jobs").work((_, job) => once(AbortSignal.any([first.closing, job.signal]), "abort"))
+    await jobs.add(1, { id: "a", attempts: 1, keep: "1 hour" })
+    await close()
+    void jobs.work(() => "whole")
+    assert.strictEqual(await jobs.result("a"), "whole")
+  })
+
+  it("repeats a step that has returned because its handler listens for closing", async () => {
+    const { close, first, jobs } = await startClosing()
+    void first.queue("jobs").workflow((_, job) => {
+      const closed = once(first.closing, "abort")
+      return job.step("send", () => closed.then(() => "part"))
+    })
+    await jobs.add(1, { id: "a", attempts: 1, keep: "1 hour" })
+    await close()
+    void jobs.workflow((_, job) => job.step("send", () => "whole"))
+    assert.strictEqual(await jobs.result("a"), "whole")
+  })
+
   it("completes if it has tested closing only before the abort", async () => {
     const { close, first, jobs, titan } = await startClosing()
     void first.queue("jobs").work(async () => {
+      first.closing.throwIfAborted()
       if (!first.closing.aborted) await titan.clock.sleep("10 seconds")
       return await first.lock("a", () => "whole")
     })

@@ -40,9 +40,11 @@ describe("the scheduled jobs of titan-raft/promise", () => {
   it.live("finish the run that has begun, and begin no other, if the client lets them", () =>
     withClients(async (one, other) => {
       const runs: Array<string> = []
+      // A run that tests closing itself would count as interrupted.
+      const closing = new Promise((resolve) => one.closing.addEventListener("abort", resolve))
       const job = one.cron.run("report", "* * * * * *", async () => {
         runs.push("begun")
-        while (!one.closing.aborted) await sleep(20)
+        await closing
         await one.put("report", "done")
         runs.push("finished")
       })

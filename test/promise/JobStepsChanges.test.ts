@@ -49,7 +49,7 @@ describe("a workflow that leaves its history", () => {
     ["reorders steps", inTurn("b", "a", "go"), `step "a"`, `step "b"`],
     ["removes a wait", inTurn("a", "b", "c"), `waitFor "go"`, `step "c"`],
     ["returns early", inTurn("a"), `step "b"`, end],
-    ["returns without awaiting a new step", (_, step) => void step("new"), `step "a"`, end],
+    ["returns without awaiting a new step", (_, step) => void step("new"), `step "a"`, `step "new"`],
     ["throws before its first call", () => Promise.reject(new Error("bug")), `step "a"`, end]
   ])("waits for other code if it %s", async (_, changed, expected, actual) => {
     const { deploy, finish, seen, stuck } = await startJob()

@@ -1,4 +1,5 @@
 /** The outcomes that a handler gets from its calls, and those that it must never get. */
+import * as Schema from "effect/Schema"
 import { setImmediate } from "node:timers/promises"
 import { assert, beforeAll, describe, it, onTestFinished } from "vitest"
 import { RetryLater, type WorkflowJob } from "../../src/promise.ts"
@@ -288,6 +289,14 @@ describe("a step of a workflow", () => {
       )
     }
   )
+
+  it("fails its job if the handler tests for an unlisted class of Schema", async () => {
+    class Expired extends Schema.TaggedError<Expired>()("Expired", {}) {}
+    const { jobs } = await start()
+    const charge = () => Promise.reject(new Expired())
+    void jobs.workflow((_, job) => job.step("charge", charge).catch((error) => error instanceof Expired))
+    assert.include(await failure(jobs.run(1, { attempts: 1 })), "give the worker the option errors: [Expired]")
+  })
 
   it("retries inside of another step, with the options of that step, and again after `retry`", async () => {
     const { jobs, seen } = await start()

@@ -128,9 +128,11 @@ describe("close with finishWithin", () => {
   it.live("lets the job of a worker finish that a leader has begun with its signal", () =>
     withClients(async (one, other) => {
       const runs = latch()
+      // A job that listens for closing itself would count as interrupted.
+      const closing = aborted(one.closing)
       const perform = async (_: unknown, job: { readonly signal: AbortSignal }) => {
         runs.resolve()
-        await aborted(one.closing)
+        await closing
         await one.put("a", "1")
         return job.signal.aborted ? "aborted" : "finished"
       }

@@ -44,11 +44,8 @@ const warnOfIgnored = (run: JobSteps): Effect.Effect<void> =>
  * purpose, so its job completes.
  */
 const failIfUnaware = Effect.fnUntraced(function*(run: JobSteps) {
-  const ignored = run.host.ignored()
   const [first] = run.failed
-  if (!run.rules.hidesOwnErrors || first === undefined || ![...run.failed.keys()].every((one) => ignored.has(one))) {
-    return
-  }
+  if (!run.rules.hidesOwnErrors || first === undefined || run.hasSeenFailure) return
   const [error, name] = first
   const problem = `step ${JSON.stringify(name)} has failed, but the handler has never awaited it: ${messageOf(error)}. `
     + "Await the step, or give it a catch if the job may complete without it"

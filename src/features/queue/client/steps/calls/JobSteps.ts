@@ -182,6 +182,12 @@ export class JobSteps implements RunOfScopes {
     return this.host.signal !== undefined && this.rules.pauseInWorkerMs > 0
   }
 
+  /** True if the handler has got the error of a failed call. */
+  get hasSeenFailure(): boolean {
+    const ignored = this.host.ignored()
+    return [...this.failed.keys()].some((error) => !ignored.has(error))
+  }
+
   get #isOver(): boolean {
     return this.suspension !== undefined || this.root.sequencer.isClosed
   }

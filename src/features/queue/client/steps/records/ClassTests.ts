@@ -6,7 +6,6 @@
  * Only the class itself learns of such a test, through `Symbol.hasInstance`. So this works only in
  * a process in which a step has thrown an error of that class.
  */
-import * as Schema from "effect/Schema"
 import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { ErrorClass } from "../../../model/JobOptions.ts"
 import { isCopy } from "./ErrorCopy.ts"
@@ -39,8 +38,8 @@ export const prepare = (error: unknown, listed: ReadonlyArray<ErrorClass>): void
   for (const prototype of prototypesOf(error)) {
     const errorClass: unknown = prototype.constructor
     if (classOf(nameOf(prototype), listed) !== undefined) return
-    // A schema, or a class with its own `instanceof`, can recognize a copy by its fields.
-    if (typeof errorClass !== "function" || Schema.isSchema(errorClass)) continue
+    if (typeof errorClass !== "function") continue
+    // A class with its own `instanceof` can recognize a copy by its fields.
     if (errorClass[Symbol.hasInstance] === inherits) {
       Reflect.defineProperty(errorClass, Symbol.hasInstance, { value: hasInstance, configurable: true })
     }

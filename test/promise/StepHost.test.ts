@@ -1,0 +1,41 @@
+/** Steps that are still unfinished when the handler of a workflow returns. */
+import { assert, describe, it } from "vitest"
+import { failure, start } from "./jobCluster.ts"
+
+const decline = (seen: Array<unknown>) => () => Promise.reject(new Error(`try ${seen.push("card")}`))
+
+describe("an unfinished step", () => {
+  it.each(["5 seconds", "1 hour"] as const)(
+    "gets all its attempts if the handler has returned without awaiting it, with pauses of %s",
+    async (backoff) => {
+      const { advance, jobs, seen } = await start()
+      void jobs.workflow((_, job) => void job.step("charge", decline(seen), { attempts: 3, backoff }))
+      await jobs.add(1, { id: "a", keep: "1 day" })
+      await advance("4 hours")
+      assert.match(await failure(jobs.result("a")), /has never awaited it: try 3/)
+    }
+  )
+
+  it("is followed by the rest of a chain that the handler has not awaited", async () => {
+    const { jobs, seen, titan } = await start()
+    void jobs.workflow((_, job) => {
+      void job.step("charge", () => titan.clock.sleep(5000)).then(() => job.step("ship", () => seen.push("ship")))
+      return "done"
+    })
+    assert.deepStrictEqual([await jobs.run(1), seen], ["done", ["ship"]])
+  })
+
+  it.each(["has lost a race", "was skipped after the error of another"])(
+    "doesn't hold its job if it %s",
+    async (how) => {
+      const { jobs, seen } = await start()
+      void jobs.workflow(async (_, job) => {
+        const endless = job.step("ship", () => new Promise<void>(() => {}))
+        if (how.includes("race")) await Promise.race([endless, job.sleep("limit", 5000)])
+        else await job.step("charge", decline(seen), { attempts: 1 }).catch(() => {})
+        return "done"
+      })
+      assert.strictEqual(await jobs.run(1), "done")
+    }
+  )
+})
