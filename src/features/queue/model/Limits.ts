@@ -117,9 +117,9 @@ export const settleTurns = 3
  */
 export const reportsMax = 16
 /**
- * A job that waits normally leaves its worker. If its handler has a pending timer and an open
- * request outside of steps, the timer may be that request's timeout. The job then stays for up to
- * this time (`Requests.ts`).
+ * A job that waits normally leaves its worker. If its handler has an open request outside of steps,
+ * which may have a timeout or race against a wait, the job stays for up to this time
+ * (`Requests.ts`).
  */
 export const requestStayMs = 60_000
 /**

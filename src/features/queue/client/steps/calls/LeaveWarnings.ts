@@ -16,7 +16,7 @@ const timesOut =
   "leaves to wait, and interrupts a slow effect outside of steps, which may then time out; put that effect into a step"
 
 const losesRace =
-  "leaves to wait, and interrupts an effect outside of steps; if that is a request, it loses any race, so put it into a step"
+  "leaves to wait, and interrupts a slow effect outside of steps; if that is a request, it loses any race, so put it into a step"
 
 /** `timer` is present if the handler has a pending timer. */
 export const warnOnLeaving = (

@@ -3,9 +3,9 @@
  * A fiber counts as a request if it waits for anything but a *call* (`job.step`, `job.sleep` and
  * the like), a timer, or the fibers that it has just started.
  *
- * This decides whether a waiting job with a pending timer may leave its worker. If the timer is the
- * timeout of a request, the job has to stay, because leaving would interrupt the request. If the
- * timer is the timeout of a call that waits, the job can leave.
+ * This decides whether a waiting job may leave its worker. If a request has a timeout, or races
+ * against a wait, the job has to stay, because leaving would interrupt the request. If a timer is
+ * only the timeout of a call that waits, the job can leave.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"

@@ -260,15 +260,17 @@ export class Timers {
   }
 
   /**
-   * Returns true if a job that only waits must stay in its worker because of its timers. `wakes`
-   * lists the timers that were pending each time the job left since its last outcome.
+   * Returns true if a job that only waits must stay in its worker for its timers or requests.
+   * `wakes` lists the timers that were pending each time the job left since its last outcome.
    */
   keepsJob(wakes: Timeline["wakes"], limitAtMs: number): boolean {
     const { atMs } = this.#anchor
     const halfMs = (atMs + limitAtMs) / 2
     // Stay while a request is open, because leaving would interrupt it. A pending timer may be that
-    // request's timeout, and would then run out while the job is away.
-    if (this.size > 0 && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
+    // request's timeout, and would then run out while the job is away. Likewise, a request that
+    // races against a wait would always lose.
+    const hasRival = this.size > 0 || this.requests.hasForkedRequest
+    if (hasRival && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true
     const last = wakes.at(-1)
     if (last === undefined) return this.dueMs(this.first()) <= Math.min(atMs + timerStayMs, halfMs)
     // A timer whose duration differs in each run looks like a new timer to each run. If the job

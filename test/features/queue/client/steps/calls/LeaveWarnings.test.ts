@@ -36,16 +36,22 @@ it.effect.each([[40_000, "Some", false], [90_000, "None", true]] as const)(
     }))
 )
 
-it.effect.each([read, Lock.withLock("order", () => read)])(
-  "request %# loses a race against waits, with a warning",
-  (request) =>
+it.effect.each(
+  [
+    ["a request wins its race against waits", read, "answer"],
+    ["a request under a lock wins its race against waits", Lock.withLock("order", () => read), "answer"],
+    ["an effect that never ends lets the job leave, with a warning", Effect.never, "late"]
+  ] as const
+)(
+  "%s",
+  ([, request, winner]) =>
     simulated(Effect.gen(function*() {
       const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
         const rivals = [Effect.as(request, "answer"), Effect.as(job.sleep("deadline", 120_000), "late")]
         return Effect.flatMap(Effect.raceAllFirst([...rivals, Effect.as(job.waitFor("cancel"), "cancel")]), step)
       })
-      assert.deepStrictEqual([yield* stateAfter(200_000), done], ["completed", ["late"]])
-      assert.deepStrictEqual(warnsOf("loses any race"), [true, true])
+      assert.deepStrictEqual([yield* stateAfter(200_000), done], ["completed", [winner]])
+      assert.deepStrictEqual(warnsOf("loses any race"), [winner === "late", winner === "late"])
     }))
 )
 

@@ -301,7 +301,7 @@ it.effect.each([[true, ["check"], 0], [false, [], 1]] as const)(
       const { done, stateAfter } = yield* start(Effect.fnUntraced(function*(job, step) {
         if (asksFirst) yield* job.patched("check")
         const check = Effect.andThen(requests.pop() ?? Effect.void, Effect.when(step("check"), job.patched("check")))
-        yield* Effect.all([check, job.sleep("later", 60_000)], { concurrency: 2 })
+        yield* Effect.all([check, job.sleep("later", 90_000)], { concurrency: 2 })
       })).pipe(
         Effect.provide(Logger.layer([Logger.map(Logger.formatJson, (line) => lines.push(line))])),
         Effect.provideService(References.MinimumLogLevel, "Warn")
