@@ -11,7 +11,7 @@ import { join } from "node:path"
 import * as BackupFile from "../../src/layers/storage/backups/BackupFile.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Tools from "../tools/Tools.ts"
-import { current, processOf, type Version } from "./releases.ts"
+import { firstOnNode26, processOf, type Version } from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 export const isReady = /follows a leader|leads the cluster/
@@ -99,7 +99,7 @@ export const make = Effect.fnUntraced(
         "0",
         ...peers,
         ...flags
-      ], { ...processOf(version), node: version === current ? process.execPath : Tools.pathOf("Node 24") })
+      ], { ...processOf(version), node: version.level >= firstOnNode26 ? process.execPath : Tools.pathOf("Node 24") })
     const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
     const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
       Effect.suspend(() => {

@@ -50,6 +50,9 @@ export const withoutAdditions: Release = releaseAt("0.5.0", 7, "4718d31121271f27
 
 export const latest: Release = releaseAt("0.7.0", 9, "814f848cecf71c30fb91c5f25e1de847781c745d")
 
+/** The level of 0.7.0. Earlier releases ran on Node 24. */
+export const firstOnNode26 = 9
+
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
   withoutLevels,

@@ -177,7 +177,7 @@ describe("titan queue send", () => {
 })
 
 describe("titan queue retry-step", () => {
-  it.live("runs a caught step again, whose job then gets the messages of send --key", () =>
+  it.live("runs a failed step again, whose job then gets the messages of send --key", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* sharedServer
       const client = connect({ endpoints: [url] })
@@ -185,10 +185,7 @@ describe("titan queue retry-step", () => {
       const carts = client.queue("carts")
       let charges = 0
       void carts.workflow(async (_, job) => {
-        await job.step("card", () => assert.isAbove(++charges, 1), { attempts: 1 }).catch(async (error) => {
-          await job.step("alert", () => {})
-          throw error
-        })
+        await job.step("card", () => assert.isAbove(++charges, 1), { attempts: 1 })
         return [await job.waitFor("item"), await job.waitFor("item")]
       })
       yield* Effect.flip(Effect.tryPromise(() => carts.run(1, { id: "a" })))

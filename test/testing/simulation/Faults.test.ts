@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { describe as textOf, type Fault } from "../../../src/testing/simulation/Faults.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { leaderOf, on as onServer, others } from "../../services/cluster.ts"
 import {
   blocked,
@@ -123,6 +124,8 @@ describe("a node fault", () => {
     Effect.gen(function*() {
       for (const [keepUnits, kept] of [[0, 0], [2, 2], [1000, 3]] as const) {
         const on = yield* stage({ size: 1 })
+        // The first command comes with the declaration of its schema.
+        yield* TestCluster.whileTimePasses(onNode(on.cluster, "first"))
         const disk = diskOf(on, "n1")
         const before = disk.durable().entries.length
         disk.syncDelayMs = 20
@@ -237,6 +240,7 @@ describe("a disk fault", () => {
   it.effect("SlowDisk without a limit stores nothing until its end, and then everything", () =>
     Effect.gen(function*() {
       const on = yield* stage({ size: 1 })
+      yield* TestCluster.whileTimePasses(onNode(on.cluster, "first"))
       const stored = () => diskOf(on, "n1").durable().entries.length
       const before = stored()
       yield* inject(on, { _tag: "SlowDisk", node: "n1", syncMs: Infinity }, 500)

@@ -94,7 +94,8 @@ class BacklogRun implements Session {
     }
     this.#backlog = new Backlog(stage, this.#shape, {
       keepsPlaces: level >= 4,
-      hasLongOutage: has(plan, "LongOutage")
+      hasLongOutage: has(plan, "LongOutage"),
+      hasReleasedWorkers: this.#versions.length > 1
     })
   }
 
@@ -151,7 +152,9 @@ class BacklogRun implements Session {
     const { delayed, failed, running, waiting } = yield* queue.counts
     for (const { id, payload = "" } of failed === 0 ? [] : yield* Stream.runCollect(queue.jobs("failed"))) {
       const job = this.#backlog.jobs.get(nameIn(payload))
-      const how = job?.fails === true && this.#draws.happens(0.3) ? "remove" : "retry"
+      // A parent fails for good once a child is removed.
+      const isOrphaned = job?.children.some(({ isRemoved }) => isRemoved) === true
+      const how = isOrphaned || (job?.fails === true && this.#draws.happens(0.3)) ? "remove" : "retry"
       if (job !== undefined && how === "remove") job.isRemoved = true
       this.#stage.note(`the operator calls ${how} for ${job?.name}`)
       yield* Probe.change(this.#stage, queue, how, id)

@@ -41,6 +41,8 @@ export interface Conditions {
   readonly keepsPlaces: boolean
   /** The leader of a release drops the results that it has not copied within a minute. */
   readonly hasLongOutage: boolean
+  /** The worker of a release runs a parent without the result of a removed child. */
+  readonly hasReleasedWorkers: boolean
 }
 
 /** A parent may wait so long after its last child. */
@@ -125,7 +127,8 @@ export class Backlog {
       if (child.doneMs === Infinity && !child.isRemoved) {
         this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       }
-      const mayLack = child.isRemoved || (this.#conditions.hasLongOutage && this.#stage.servers.earlier.size > 0)
+      const mayLack = (child.isRemoved && this.#conditions.hasReleasedWorkers)
+        || (this.#conditions.hasLongOutage && this.#stage.servers.earlier.size > 0)
       if (results[i] === this.resultOf(child) || (results[i] === undefined && mayLack)) continue
       const text = `${name} gets ${String(results[i]).slice(0, 40)} for ${child.name}`
       this.#stage.fail("a parent gets the results of its children", text)
