@@ -144,6 +144,11 @@ it.live(
             lasting.push(evaluate(code, variables))
             continue
           }
+          if (code.startsWith("titan.attach(")) {
+            // The page's server has no tokens. Other tests attach one that has them.
+            assert.match(String(await evaluate(code, variables).catch((error: unknown) => error)), /needs tokens/)
+            continue
+          }
           const known = code.startsWith("emails.retryStep(") ? await withFailedStep(variables) : variables
           const result = await evaluate(code, known).catch((error: unknown) => assert.fail(`${code}: ${String(error)}`))
           if (!code.includes("(")) assert.isDefined(result, code)
