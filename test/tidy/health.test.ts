@@ -35,6 +35,7 @@ const keeping = (member: SilentMember) =>
 /** A cluster for each problem. */
 const clusters: Readonly<Record<Name, ClusterView>> = {
   notAdded: view([{ ...leaderless("n1"), member: null }], null),
+  notBegun: view([up("n1", { leader: null, term: 0, lastLogIndex: 0 }), down("n2", null)], null),
   noMajority: view([leaderless("n1"), down("n2", 9000), down("n3", 9000)], null),
   leaderWithoutMajority: view([up("n1"), down("n2", 9000), down("n3", 9000)]),
   leaderOutOfReach: view([down("n1", 0), up("n2", { leader: { id: "n1", url: null } }), leaderless("n3")], null),

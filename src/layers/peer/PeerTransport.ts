@@ -94,9 +94,9 @@ const contactOf = ({ addresses, contacts, processes, reportedDisks }: TransportS
 
 type Reconfigure = Transport["Service"]["reconfigure"]
 
-type CallingBack = Pick<ReturnType<typeof Outboxes.make>, "onCall" | "onMessage">
+type CallingBack = Pick<ReturnType<typeof Outboxes.make>, "onCall" | "onMessage" | "outboxes">
 
-const inboxOf = (state: TransportState, { onCall, onMessage }: CallingBack): PeerInbox["Service"] => ({
+const inboxOf = (state: TransportState, { onCall, onMessage, outboxes }: CallingBack): PeerInbox["Service"] => ({
   id: state.id,
   clusterId: state.clusterId,
   isCertified: state.tls !== undefined,
@@ -110,7 +110,9 @@ const inboxOf = (state: TransportState, { onCall, onMessage }: CallingBack): Pee
   beforeHearing: (from, diskId, level, url) => state.beforeHearing(from, diskId, level) ?? onMessage(from, url),
   heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
   deliver: (event) => {
-    if (event._tag === "Received" && state.isAdmitted(event.from)) state.deliver(event)
+    if (event._tag !== "Received") return
+    if (state.isAdmitted(event.from)) state.deliver(event)
+    else Outboxes.askAgainIfBegun(state, outboxes.get(event.from))
   },
   diskRefused: state.diskRefused,
   standing: state.standing,
@@ -179,7 +181,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   yield* Effect.forkIn(MembershipCheck.afterGaps(state, gap, reportDisks), scope)
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
   return Context.make(Transport, { ...service, refuseDisk, refusedPeers, removedBy, useGrace, useView, sendsAs: id })
-    .pipe(Context.add(PeerInbox, inboxOf(state, { onCall, onMessage })))
+    .pipe(Context.add(PeerInbox, inboxOf(state, { onCall, onMessage, outboxes })))
 })
 
 /**

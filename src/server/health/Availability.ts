@@ -38,6 +38,18 @@ const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string
     return lost.length === 0 ? [] : [`${id} cannot reach ${listed(lost.map((peer) => peer.id))}`]
   })
 
+/** Returns true if the servers that answer are new, so that a majority isn't enough to begin. */
+const isNew = (answers: ClusterAnswers): boolean =>
+  answers.leader === undefined && currentStatuses(answers).every(({ lastLogIndex, term }) => lastLogIndex + term === 0)
+
+/** Returns the voters that answer neither the caller nor any other server. */
+const findAbsent = (answers: ClusterAnswers): ReadonlyArray<string> =>
+  findConfiguration(answers).configuration.voters.filter((voter) =>
+    !currentStatuses(answers).some(({ id, peers = [] }) =>
+      id === voter || peers.some((peer) => peer.id === voter && (peer.problem === null || peer.problem === "Unwanted"))
+    )
+  )
+
 export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const statuses = currentStatuses(answers)
   if (statuses.length === 0 || answers.servers.some((one) => failureOf(one)?.obstacle === "Pending")) return []
@@ -51,6 +63,8 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
     .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
+  const awaited = isNew(answers) ? findAbsent(answers) : []
+  if (awaited.length > 0) return [finding("notBegun", awaited, values)]
   // A voter that runs but doesn't store entries is a failed one to `failuresTolerated`. Count such
   // voters as up here, or the operator could be told to recover a cluster whose servers still run.
   // `notStoring` reports them separately.
@@ -112,7 +126,7 @@ const silentMs = (answers: ClusterAnswers, found: Found): number =>
 
 const describeOutlook = (answers: ClusterAnswers, silent: ReadonlyArray<Found>): string => {
   const left = failuresTolerated(answers)
-  if (left < 0) return ""
+  if (left < 0 || isNew(answers)) return ""
   if (!silent.some(hasVote)) return answers.leader === undefined ? "" : "; writes go on"
   return left === 0 ? "; one more failure stops writes" : `; ${left} more may fail before writes stop`
 }

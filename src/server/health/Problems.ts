@@ -103,6 +103,11 @@ export const problems = {
     text: "this server waits to be added to a cluster",
     advice: "add it with titan member add ID URL, or start it with --join"
   },
+  notBegun: {
+    ...fail("servers", "no-leader"),
+    text: "no leader{for}, because this new cluster waits for {servers}",
+    advice: "start {servers}; a new cluster begins only when every voter of its list has answered"
+  },
   noMajority: {
     ...fail("servers", "lost-quorum"),
     text: "no leader{for}, and nothing can be written until {needed} of {all} servers run",

@@ -55,11 +55,11 @@ const offer = (
 }
 
 /**
- * Handles a message from the peer of `outbox`. A new peer sends no messages, so one that answered
- * as new has begun the cluster since. A new server then asks it again (`ClusterChoice.ts`).
+ * Handles a message of Raft from the peer of `outbox`. A new peer sends only pings, so one that
+ * answered as new has begun the cluster since. A new server then asks it again (`ClusterChoice.ts`).
  */
-const askAgainIfBegun = (state: TransportState, outbox: Outbox.Outbox): void => {
-  if (outbox.isOpen && state.hasAgreed(outbox.peer)) outbox.moved.openUnsafe()
+export const askAgainIfBegun = (state: TransportState, outbox: Outbox.Outbox | undefined): void => {
+  if (outbox?.isOpen === true && state.hasAgreed(outbox.peer)) outbox.moved.openUnsafe()
 }
 
 export const make = (state: TransportState, scope: Scope.Scope) => {
@@ -129,8 +129,7 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
    * its call.
    */
   const onMessage = (peer: NodeId, url: string | undefined): Effect.Effect<void> | undefined => {
-    const outbox = outboxes.get(peer)
-    if (outbox !== undefined) return void askAgainIfBegun(state, outbox)
+    if (outboxes.has(peer)) return undefined
     if (state.addresses.of(peer) === undefined) state.addresses.report(peer, url)
     return state.isNew() ? Effect.asVoid(open(peer)) : undefined
   }

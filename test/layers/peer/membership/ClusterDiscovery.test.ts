@@ -240,6 +240,19 @@ describe("a new cluster", () => {
       assert.deepStrictEqual(configuration.voters, three)
     }))
 
+  it.live("keeps its connections while it waits for a voter", () =>
+    withLog((lines) =>
+      Effect.gen(function*() {
+        const { start } = yield* machines(3)
+        yield* start("n1", three)
+        yield* start("n2", three)
+        // The servers have pinged each other by the time of this line.
+        const next = Effect.map(Queue.take(lines), ({ text }) => text)
+        const text = yield* Effect.repeat(next, { until: (text) => /lost the connection|waits for every/.test(text) })
+        assert.include(text, "waits for every voter")
+      })
+    ))
+
   it.live("includes a server that can't reach one of the voters, once another voter has begun", () =>
     Effect.gen(function*() {
       const { start, urls } = yield* machines(3)
