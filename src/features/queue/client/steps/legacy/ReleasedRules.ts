@@ -21,5 +21,8 @@ export const releasedRules: RunRules = {
   // meant for a later wait. `queue.work` fails the job only at that point (`WaitCalls.ts`), so
   // there is nothing to do when the later wait begins.
   onLostWait: () => Effect.void,
-  onSteps: (run) => run.journal.hasCalls ? Effect.void : run.decline(needsWorkflow)
+  onSteps: (run) =>
+    run.journal.hasCalls
+      ? Effect.void
+      : Effect.andThen(run.worker.steps.warnOnce(`was declined: ${needsWorkflow}`), run.decline(needsWorkflow))
 }

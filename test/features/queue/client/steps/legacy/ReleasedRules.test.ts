@@ -1,7 +1,7 @@
 /** Steps in `queue.work`, which finishes only the jobs whose steps have begun. */
 import { assert, describe, it } from "vitest"
 import type { WorkflowJob } from "../../../../../../src/promise.ts"
-import { start } from "../../../../../promise/jobCluster.ts"
+import { start, startWithWarnings } from "../../../../../promise/jobCluster.ts"
 import { allowStepsInWork } from "../olderWork.ts"
 
 type Call = (job: WorkflowJob, work: () => void) => Promise<unknown>
@@ -33,6 +33,15 @@ describe.each(Object.entries(calls))("a job in work that begins with %s", (_, ca
     void jobs.workflow(handler)
     await advance("2 minutes")
     assert.deepEqual([seen, (await jobs.get("a"))?.state], [["last"], "completed"])
+  })
+
+  it("makes its worker warn, once for all such jobs", async () => {
+    const { advance, jobs, warnings } = await startWithWarnings()
+    await jobs.add(1)
+    await jobs.add(2)
+    void jobs.work((_: unknown, job: WorkflowJob) => call(job, () => {}))
+    await advance("5 seconds")
+    assert.lengthOf(warnings.filter((line) => line.includes("replace queue.work with queue.workflow")), 1)
   })
 
   it("finishes if an older version has begun it", async () => {
