@@ -10,10 +10,11 @@ import type { Machines } from "../features/KeyValueStore.ts"
 import type * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import * as ConnectionLimits from "../layers/http/ConnectionLimits.ts"
 import * as RequestBody from "../layers/http/RequestBody.ts"
-import { wrongListAdvice } from "../layers/peer/ClusterMismatch.ts"
+import { newClusterAdvice, wrongListAdvice } from "../layers/peer/ClusterMismatch.ts"
 import type { OtherCluster } from "../layers/peer/connections/PeerInbox.ts"
 import { lostDataAdvice } from "../layers/peer/LostData.ts"
 import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
+import * as RestoredId from "../layers/wire/RestoredId.ts"
 import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
 import { ProgramTracer } from "../services/observation/ServerSpans.ts"
 import * as Spans from "../services/observation/Spans.ts"
@@ -112,16 +113,20 @@ const onOtherCluster = Effect.fnUntraced(function*(membership: ClusterLookup.Opt
   const isAdopted = yield* ClusterLookup.adoptAtNextStart(membership, found.clusterId)
   const withJoin = `start it with the option join: ["${
     urls.get(found.member) ?? "URL"
-  }"], and with only its own URL in peers`
+  }"] (TITAN_JOIN), only its own URL in peers, and an admin token if the cluster has tokens`
   const toAdd = isAdopted
     ? `to add it to that cluster, start it again, and run titan member add ${id} ${url}. Or ${withJoin}`
     : `to add it to that cluster, empty its storage and its directory, and ${withJoin}`
+  const extraStart = isAdopted
+    ? ". A program stops once more at that start with an empty directory; start it again before you add it"
+    : ""
+  // No list of peers gives the id of a restored or recovered cluster.
+  const wrongList = RestoredId.beganMs(found.clusterId) === undefined
+    ? `. ${wrongListAdvice(id)}; you need not empty its directory`
+    : ""
   const advice = found.isMember
-    ? `that cluster has a member ${id} already. ${wrongListAdvice(id)}; you need not empty its directory. ${
-      lostDataAdvice(id)
-    }`
-    : `${toAdd}. If ${found.member} has only leftover data that you do not need, stop all servers, and start them ` +
-      "with empty directories"
+    ? `that cluster has a member ${id} already. ${lostDataAdvice(id)}${extraStart}${wrongList}`
+    : `${toAdd}. ${newClusterAdvice}`
   const message = `${describeOtherCluster(membership.cluster, found)}. ${id} takes no part: ${advice}`
   return yield* new ServerError({ reason: "OtherCluster", message })
 })

@@ -240,10 +240,11 @@ export const layer: {
  *
  * **Gotchas**
  *
- * A misspelt variable is ignored without a warning, because `Config` may contain anything. The
- * command `titan serve --print-config` reads the same variables and warns. `TITAN_CONFIG` has no
- * effect: for settings in a file, provide a `ConfigProvider` that reads it, such as
- * `ConfigProvider.fromDotEnv`.
+ * The layer fails if an environment variable looks like a misspelling of an unset setting that
+ * protects the data, as `TITAN_BACKUP_PATH` does. It ignores other unknown variables, because they
+ * may be the program's own. The command `titan serve --print-config` reads the same variables and
+ * warns about those. `TITAN_CONFIG` has no effect: for settings in a file, provide a
+ * `ConfigProvider` that reads it, such as `ConfigProvider.fromDotEnv`.
  *
  * **Example** (The same program on every machine)
  *

@@ -116,7 +116,7 @@ ${divide(ofServer, sectionOf).map(([title, settings]) => `### ${title}\n\n${sett
 
 \`titan dev\` also accepts these and passes them to each of its servers: ${alsoOfDev.join(", ")}.
 
-In a program, \`Server.layerConfig\` reads the variables of the server's settings, \`TITAN_TOKEN\` and \`TITAN_TOKEN_FILE\` from \`Config\`. \`TITAN_CONFIG\`, \`TITAN_LOG_FORMAT\`, \`TITAN_LOG_LEVEL\` and \`TITAN_OTLP_ENDPOINT\` have no effect there, and misspelt variables cause no warning.
+In a program, \`Server.layerConfig\` reads the variables of the server's settings, \`TITAN_TOKEN\` and \`TITAN_TOKEN_FILE\` from \`Config\`. \`TITAN_CONFIG\`, \`TITAN_LOG_FORMAT\`, \`TITAN_LOG_LEVEL\` and \`TITAN_OTLP_ENDPOINT\` have no effect there. A program refuses the same misspellings as a server, and ignores other unknown variables without a warning.
 
 ## Commands that talk to a cluster
 

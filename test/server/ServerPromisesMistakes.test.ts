@@ -119,7 +119,7 @@ describe("mistakes of a first cluster", () => {
         const leftover = await start(1, { peers: peers(1) })
         await leftover.put("old", "1")
         const withTypo = start(2, { peers: { ...peers(3), n3: url(4) } })
-        assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop all servers")
+        assert.include(await stopped(withTypo), "Only then stop all servers, give each a new data directory")
         await leftover.close()
         rmSync(disk(1), { recursive: true })
         const [n1] = await Promise.all([start(1), start(2), start(3)])

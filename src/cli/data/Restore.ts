@@ -64,8 +64,8 @@ const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, mayUseCloc
   const nowMs = yield* Clock.currentTimeMillis
   if (Option.isNone(restoredAt)) {
     return mayUseClock ? nowMs : yield* usageError(
-      "--restored-at is missing; without it, fencing tokens and revisions could repeat. Give every server the same " +
-        `present time, such as --restored-at ${timeText(nowMs - nowMs % 1000)}`
+      "--restored-at is missing; without it, fencing tokens and revisions could repeat. Use this one value on all " +
+        `servers, even if they suggest another: --restored-at ${timeText(nowMs - nowMs % 1000)}`
     )
   }
   const timeMs = restoredAt.value.getTime()
@@ -272,7 +272,7 @@ const describe = (restored: Restored, target: Target): string => {
   const start = !hasStore || machines.length > databases.length
     ? `Start your program as server ${id} in ${directory}, because the ${
       source.kind === "file" ? "backup" : "archive"
-    } has the state of its own state machines. Its peers are ${members.join(" ")}${
+    } has the state of its own state machines. Its peers are ${members.join(",")}${
       archive === undefined ? "" : `, and its archive is ${archive}`
     }`
     : `Start ${which}: ${["titan serve", ...given].join(" ")}`

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import * as LogLevel from "../../layers/http/LogLevel.ts"
+import { newClusterAdvice } from "../../layers/peer/ClusterMismatch.ts"
 import type { DiskRefused, OtherCluster } from "../../layers/peer/connections/PeerInbox.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
@@ -93,7 +94,7 @@ const reportWaiting = (cluster: Cluster, found: OtherCluster) => {
       lostDataAdvice(id)
     }`
     : `${id} takes no part until it is a member of that cluster: run titan member add ${id} ${url}. It then joins without a restart. ` +
-      `If ${found.member} has only leftover data that you do not need, stop all servers, and start them with empty data directories`
+      newClusterAdvice
   const text = `${describeOtherCluster(cluster, found)}. ${advice}`
   return Effect.annotateLogs(Effect.logWarning(text), { node: id, cluster: found.clusterId })
 }

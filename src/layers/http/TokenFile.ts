@@ -66,7 +66,7 @@ export const ambiguityOf = (role: Role, rights: ReadonlyArray<Rights.Right>): st
     return rights.length === 0 ? undefined : "a token with the role admin can't be limited; give it the role write"
   }
   if (rights.length === 0) {
-    return `the token has no rights; append ${role}:* for all data, or delete the line to revoke the token`
+    return `the token has no rights; append its rights, such as ${role}:shop/, or ${role}:* for all data, or delete the line to revoke the token`
   }
   return rights.length > 1 && Rights.coverEverything(rights, role)
     ? `${role}:* covers all data, so the other rights limit nothing; remove either ${role}:* or the others`

@@ -31,6 +31,7 @@ export const find = Effect.fnUntraced(
       `If that cluster runs on other servers, start this one with ${name("join")} and only its own URL in ${
         name("peers")
       }. If its data is lost, restore it with titan snapshot restore. ` +
+      "This start has written files, so restore into a new directory, and make it the data directory. " +
       `To begin without that data, give all servers another ${name("cluster")} or ${name("archive")}`
   },
   Effect.timeout(searchMsMax),

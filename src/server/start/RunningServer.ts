@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { DiskRefused, OtherCluster } from "../../layers/peer/connections/PeerInbox.ts"
 import { announceStop } from "../../layers/storage/wal/DirectoryLock.ts"
+import * as RestoredId from "../../layers/wire/RestoredId.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { preparationMsMax } from "../../services/machine/interface/EarlyWork.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
@@ -130,12 +131,15 @@ const only = (who: string, these: ReadonlyArray<string>, others: ReadonlyArray<s
 /**
  * Returns the message for a new server that has met a member of an existing cluster whose cluster
  * id differs from its own. The message compares the list of servers with which that cluster started
- * with this server's list.
+ * with this server's list, unless the cluster has got its id from a restore or a recovery.
  */
 export const describeOtherCluster = (
-  { id, urls }: ClusterSettings.Cluster,
-  { member, servers }: OtherCluster
+  { id, urls }: Pick<ClusterSettings.Cluster, "id" | "urls">,
+  { clusterId, member, servers }: OtherCluster
 ): string => {
+  if (RestoredId.beganMs(clusterId) !== undefined) {
+    return `${member} belongs to an existing cluster, which was restored or recovered`
+  }
   const found = `${member} belongs to an existing cluster, which started with a different list of servers than ${id}`
   if (servers === undefined) return found
   const own = Array.from(urls, ([peer, url]) => `${peer}=${url}`)

@@ -19,6 +19,19 @@ describe("the advice for servers of two clusters", () => {
     )
   })
 
+  it("is to restore the server that has missed a restore", () => {
+    const restored = RestoredId.make(timeMs, hash)
+    const advice = (id: string) =>
+      new RegExp(`If ${id} has kept its directory .* --restored-at 2026-12-21T03:00:00Z\\.`)
+    assert.match(between(otherHash, restored), advice("n1"))
+    assert.match(between(restored, RestoredId.make(timeMs - 1000, otherHash)), advice("n2"))
+    assert.notInclude(between(hash, otherHash), "has kept its directory")
+  })
+
+  it("is to remove a server before it joins the other cluster", () => {
+    assert.match(between(hash, otherHash), /titan member remove ID .* --join URL.* admin token .* TITAN_JOIN/)
+  })
+
   it("names the possible causes otherwise", () => {
     for (const other of [otherHash, RestoredId.make(timeMs, hash)]) {
       assert.match(

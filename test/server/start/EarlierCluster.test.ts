@@ -40,7 +40,7 @@ describe("empty servers whose archive has the history of their cluster", () => {
         return yield* Effect.forEach(servers, (server) => Effect.flip(Context.get(server, Server.Server).running))
       }))
       for (const { message } of [...yield* stopped, ...yield* stopped]) {
-        assert.match(message, /has the history memory\/\w+.* titan snapshot restore/)
+        assert.match(message, /has the history memory\/\w+.* titan snapshot restore.* into a new directory/)
       }
     }).pipe(quietly))
 

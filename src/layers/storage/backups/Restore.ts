@@ -141,8 +141,9 @@ const clear = Effect.fnUntraced(function*(directory: string, staging: string, ba
   const leftovers = isInterrupted ? names.filter((name) => isOfSnapshot(name) && !isSource(name)) : []
   const others = names.filter((name) => !(isInterrupted && name === Segment.restoringName) && !leftovers.includes(name))
   if (others.length > 0) {
-    const some = others.slice(0, 3).join(", ")
-    return yield* refused(directory, `${directory} is not empty: it contains ${some}${others.length > 3 ? ", …" : ""}`)
+    const some = `${others.slice(0, 3).join(", ")}${others.length > 3 ? ", …" : ""}`
+    const advice = "Restore into a new directory, and make it the server's data directory"
+    return yield* refused(directory, `${directory} is not empty: it contains ${some}. ${advice}`)
   }
   if (!isInterrupted) return
   for (const name of leftovers) yield* File.unlink(Path.join(directory, name))

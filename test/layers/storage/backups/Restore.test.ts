@@ -188,7 +188,7 @@ describe("restored servers", () => {
         Fs.writeFileSync(Path.join(other, "notes"), "mine")
         assert.include(
           (yield* Effect.flip(restore(path, other))).message,
-          "is not empty: it contains notes. Nothing was changed"
+          "is not empty: it contains notes. Restore into a new directory, and make it the server's data directory. Nothing was changed"
         )
         assert.deepStrictEqual(Fs.readdirSync(other), ["notes"])
       }),
