@@ -40,8 +40,8 @@ export const wrongListAdvice = (id: NodeId): string =>
   `If ${id} is new, start it again with the cluster name and the list of peers with which the others began, spelled the same`
 
 /**
- * Advice for a new server that has met leftovers of an earlier cluster. The same server may have met
- * a healthy cluster instead, so the advice deletes nothing.
+ * Advice for a new server that has met leftovers of an earlier cluster. The same server may have
+ * met a healthy cluster instead, so the advice deletes nothing.
  */
 export const newClusterAdvice =
   "Leave the other servers as they are, unless you meant to begin a new cluster without any of their data. "

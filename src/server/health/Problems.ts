@@ -17,6 +17,7 @@ import * as BackupProblems from "./BackupProblems.ts"
 import * as ChangeProblems from "./ChangeProblems.ts"
 import * as ConsumerProblems from "./ConsumerProblems.ts"
 import { lagEntriesWarn } from "./FollowerLag.ts"
+import * as NewServerProblems from "./NewServerProblems.ts"
 import * as RefusalProblems from "./RefusalProblems.ts"
 import * as ReplacementProblems from "./ReplacementProblems.ts"
 import * as UnfitProblems from "./UnfitProblems.ts"
@@ -98,16 +99,7 @@ const distrust = ({ advice, text }: Pick<Problem, "advice" | "text">) => ({
 const limit = { text: "{usage} on {servers}", advice: "{advice}" }
 
 export const problems = {
-  notAdded: {
-    ...warn("servers", "not-ready"),
-    text: "this server waits to be added to a cluster",
-    advice: "add it with titan member add ID URL, or start it with --join"
-  },
-  notBegun: {
-    ...fail("servers", "no-leader"),
-    text: "no leader{for}, because this new cluster waits for {servers}",
-    advice: "start {servers}; a new cluster begins only when every voter of its list has answered"
-  },
+  ...NewServerProblems.problems,
   noMajority: {
     ...fail("servers", "lost-quorum"),
     text: "no leader{for}, and nothing can be written until {needed} of {all} servers run",

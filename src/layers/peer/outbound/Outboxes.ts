@@ -56,7 +56,8 @@ const offer = (
 
 /**
  * Handles a message of Raft from the peer of `outbox`. A new peer sends only pings, so one that
- * answered as new has begun the cluster since. A new server then asks it again (`ClusterChoice.ts`).
+ * answered as new has begun the cluster since. A new server then asks it again
+ * (`ClusterChoice.ts`).
  */
 export const askAgainIfBegun = (state: TransportState, outbox: Outbox.Outbox | undefined): void => {
   if (outbox?.isOpen === true && state.hasAgreed(outbox.peer)) outbox.moved.openUnsafe()
