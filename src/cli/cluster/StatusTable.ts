@@ -4,6 +4,7 @@
  */
 import { majority } from "../../domain/Quorum.ts"
 import * as ArchiveProgress from "../../server/health/ArchiveProgress.ts"
+import { isNew } from "../../server/health/Availability.ts"
 import {
   answeredStatus,
   answeredStatuses,
@@ -74,7 +75,8 @@ const row = (survey: Survey, found: Found): ReadonlyArray<string> => {
 /** Example: "2 of 3 voters are up, and 2 must be, so none may fail now". */
 const toleranceLines = (survey: Survey): ReadonlyArray<string> => {
   const { voters } = findConfiguration(survey).configuration
-  if (voters.length === 0) return []
+  // A new cluster needs all its voters, so the size of a majority would mislead.
+  if (voters.length === 0 || isNew(survey)) return []
   const up = countUp(survey)
   const left = failuresTolerated(survey)
   const follows = left < 0

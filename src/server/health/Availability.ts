@@ -39,7 +39,7 @@ const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string
   })
 
 /** Returns true if the servers that answer are new, so that a majority isn't enough to begin. */
-const isNew = (answers: ClusterAnswers): boolean =>
+export const isNew = (answers: ClusterAnswers): boolean =>
   answers.leader === undefined && currentStatuses(answers).every(({ lastLogIndex, term }) => lastLogIndex + term === 0)
 
 /** Returns the voters that answer neither the caller nor any other server. */

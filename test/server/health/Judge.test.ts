@@ -23,7 +23,7 @@ it("a new cluster without its third voter only waits for that voter", () => {
   const fields = { leader: null, leaderlessMs: 9000, term: 0, lastLogIndex: 0 }
   const said = status(view([up("n1", fields), up("n2", fields), down("n3", null)], null))
   assert.include(said, "no leader for 9 s, because this new cluster waits for n3: start n3")
-  assert.notMatch(said, /stops writes|check the network and/)
+  assert.notMatch(said, /stops writes|may fail|check the network and/)
 })
 
 describe("a symptom", () => {
