@@ -45,6 +45,8 @@ class Model {
   advance(node: Node): boolean {
     if (this.removed.has(node.id) || this.results.has(node.id)) return true
     if (node.children.map((child) => this.advance(child)).includes(false) || this.failing.has(node.id)) return false
+    // A parent fails for good if a child was removed.
+    if (node.children.some(({ id }) => this.removed.has(id))) return false
     this.results.set(node.id, `${node.id}(${node.children.map(({ id }) => this.results.get(id)).join()})`)
     return true
   }
