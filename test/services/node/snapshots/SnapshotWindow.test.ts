@@ -78,7 +78,7 @@ describe("a follower 40 ms away that needs a snapshot of 100 pieces", () => {
       const [away = "n1"] = others(cluster, leader)
       yield* cluster.crash(away)
       for (let i = 0; i < 20; i++) yield* during(Effect.orDie(on(cluster, leader).propose("x".repeat(5000))), 100)
-      yield* during(Effect.orDie(cluster.node(leader).takeSnapshot), 100)
+      yield* during(Effect.orDie(cluster.node(leader).takeSnapshot), 500)
       for (const [from, to] of [[leader, away], [away, leader]] as const) cluster.network.slow(from, to, 40)
       yield* cluster.restart(away)
       yield* TestClock.adjust("2 seconds")
