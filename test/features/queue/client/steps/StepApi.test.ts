@@ -101,6 +101,9 @@ describe("a step", () => {
       yield* run(
         jobs.addMany(["alone", "steps", "timeout", "other"].map((payload) => ({ payload, timeLimit: "1 minute" })))
       )
+      // The job first stays for half of its time limit, so that a request can end.
+      yield* TestClock.adjust("20 seconds")
+      assert.deepStrictEqual(seen, [])
       yield* TestClock.adjust("20 seconds")
       assert.deepStrictEqual(seen, ["other"])
     }))
