@@ -139,6 +139,8 @@ describe("the clean-ups of a run", () => {
       await job.step("quick", () => 1)
       if (end === "fails") throw new Error("no connection")
       if (end === "is cancelled") await slow
+      // Without a catch, the job itself would wait for the step.
+      else slow.catch(() => {})
     })
     await jobs.add(1, { id: "a", attempts: 1 })
     await advance("20 seconds")
