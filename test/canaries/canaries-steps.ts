@@ -39,8 +39,8 @@ export const canaries: ReadonlyArray<Canary> = [
     file: journal,
     find: "Txn.put(key, encodeOrdered(nowMs, text)), ",
     replace: "",
-    ...simulated,
-    property: /^a step has one result|^a transaction takes effect once/
+    ...inEffect,
+    property: /and none in a replay/
   },
   {
     id: "JS4",
