@@ -44,7 +44,7 @@ export type ReadBy = "Round" | "Lease" | "Leader"
 
 /** Faults that followers have reported to the leader, which can't see them itself. */
 export interface Troubles {
-  /** Pairs of members of which the first can't reach the second. */
+  /** In each pair, the first member can't reach the second. */
   readonly cuts: ReadonlyArray<readonly [NodeId, NodeId]>
   /** The members whose disk is full or hangs. */
   readonly failingDisks: ReadonlyArray<NodeId>

@@ -87,7 +87,7 @@ export const summarize = (
 /** Longer than any election. A server that has been silent for this long counts as gone. */
 export const goneAfterMs = 3000
 
-/** The fields that the status of a node and that of a server have in common. */
+/** The fields that a node's status shares with a server's status. */
 interface LeaderStatus extends Witness {
   readonly configuration: Required<Voters>
   readonly followers: ReadonlyArray<{ readonly id: string; readonly contactAgeMs: number | null | undefined }>

@@ -40,7 +40,7 @@ export const isOfKubernetes = (name: string, value: string): boolean =>
   /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
-/** Returns the problem if a variable resembles that of a protecting setting which has no value. */
+/** Returns the problem if a variable looks like a misspelling of an unset `protecting` setting. */
 export const problem = (
   environment: Readonly<Record<string, string | undefined>>,
   values: Partial<Record<Key, unknown>>

@@ -224,7 +224,7 @@ export class CommandRunner<S, C, R> {
     return events
   }
 
-  /** Runs the command of the entry `at`, or that of a timer which the entry has `fired`. */
+  /** Runs the command of the timer `fired`, if given, and otherwise the entry's own command. */
   #execute(at: Committed, failures: Array<Failure>, fired?: Timer): Uint8Array {
     const { apply, checkDepth, codecs, keyedTags, lenient, timers, trust, usesTime } = this.#parts
     const bytes = (fired ?? at).command

@@ -9,7 +9,7 @@ import { Counter } from "../../named-machines/deployments.ts"
 
 type Cluster = Effect.Success<ReturnType<typeof TestCluster.make>>
 
-/** Starts three servers, of which n3 crashes before the first election. */
+/** Starts three servers, and crashes n3 before the first election. */
 const withoutThird = (stateMachine: NonNullable<TestCluster.Options["stateMachine"]>) =>
   Effect.tap(TestCluster.make({ size: 3, seed: 1, stateMachine }), (cluster) => cluster.crash("n3"))
 
