@@ -38,7 +38,7 @@ import * as UnidentifiedPeers from "./connections/UnidentifiedPeers.ts"
  */
 export const websocket = { maxPayload: WebSocketRoute.frameBytesMax }
 
-type Door = WebSocketRoute.AccessControl<X509Certificate>
+type Door = WebSocketRoute.AccessControl<X509Certificate | undefined>
 
 /**
  * Admits only callers with a certificate of the cluster's CA. The server name in the certificate is
@@ -61,10 +61,32 @@ const peerDoor = (callers: InboundPeers.InboundPeers): Door => ({
     })
 })
 
-const handlers = (callers: InboundPeers.InboundPeers, door: Door | undefined) =>
+/** Headers in which a reverse proxy names its caller or itself. No server sends them. */
+const proxyHeaders: ReadonlyArray<string> = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"]
+
+/**
+ * Refuses the callers of a reverse proxy. Without TLS, only the network keeps strangers from acting
+ * as a server, and a proxy that publishes the port to clients leads them past that protection.
+ */
+const plainDoor = (callers: InboundPeers.InboundPeers): Door => ({
+  inside: new Map(),
+  admit: (request) => {
+    const header = proxyHeaders.find((one) => request.headers[one] !== undefined)
+    if (header === undefined) return Effect.undefined
+    const problem = `the header ${header} shows a proxy, whose callers could pass for a server without TLS. ` +
+      "Let the servers connect directly, or give them TLS"
+    const { socket } = NodeHttpServerRequest.toIncomingMessage(request)
+    return Effect.andThen(
+      callers.logRejected(socket.remoteAddress ?? "unknown", problem),
+      Effect.fail(HttpServerResponse.text(`${problem}\n`, { status: 403 }))
+    )
+  }
+})
+
+const handlers = (callers: InboundPeers.InboundPeers, door: Door) =>
   PeerRpc.PeerRpcs.toLayer({
     Hello: (hello, { client }) =>
-      Effect.map(callers.greet(hello, door?.inside.get(client.id)), (welcome) => ({ ...welcome, hasTime: true })),
+      Effect.map(callers.greet(hello, door.inside.get(client.id)), (welcome) => ({ ...welcome, hasTime: true })),
     Time: () => Clock.currentTimeMillis,
     Deliver: ({ messages, token }) => Effect.suspend(() => callers.receive(token, messages) ?? Effect.void)
   })
@@ -118,8 +140,8 @@ const markingIdentified = (
 const routes = (inbox: PeerInbox["Service"]) => {
   const introductions = new UnidentifiedPeers.UnidentifiedPeers()
   const callers = markingIdentified(InboundPeers.make(inbox), introductions)
-  const door = inbox.isCertified ? peerDoor(callers) : undefined
-  const protocol = WebSocketRoute.protocol({
+  const door = inbox.isCertified ? peerDoor(callers) : plainDoor(callers)
+  const protocol = WebSocketRoute.protocol<X509Certificate | undefined>({
     path: PeerRpc.path,
     purpose: "servers of the cluster talk here",
     notified: notified(callers),

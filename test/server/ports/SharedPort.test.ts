@@ -11,6 +11,7 @@ import { serve } from "../../../src/promise.ts"
 import { developmentVariable } from "../../../src/server/ports/SharedPort.ts"
 import * as Server from "../../../src/server/Server.ts"
 import { listen, send } from "../../layers/httpRequests.ts"
+import { quietly } from "../../layers/storageDirectory.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 import { single, withTokens } from "../singleServer.ts"
 
@@ -26,14 +27,15 @@ const refusalOf = <A, E extends Error>(layer: Layer.Layer<A, E>): Effect.Effect<
   Effect.match(Effect.scoped(Layer.build(layer)), { onFailure: ({ message }) => message, onSuccess: () => "started" })
 
 /** Asks for a WebSocket at a path, and returns the status of the answer. */
-const upgradeStatus = (url: string, path: string): Effect.Effect<number | undefined> =>
+const upgradeStatus = (url: string, path: string, more: object = {}): Effect.Effect<number | undefined> =>
   Effect.callback((resume) => {
     const key = btoa("0123456789abcdef")
     const headers = {
       connection: "Upgrade",
       upgrade: "websocket",
       "sec-websocket-version": "13",
-      "sec-websocket-key": key
+      "sec-websocket-key": key,
+      ...more
     }
     request(url, { path, headers, agent: false })
       .on("response", (response) => resume(Effect.succeed(response.resume().statusCode)))
@@ -50,6 +52,22 @@ const assertClosed = Effect.fnUntraced(function*(url: string) {
   for (const path of ["/raft?a", "//raft", "/RAFT", "/raft/", "/raft;a", "/%72aft", "/v1/../raft", `${url}/raft`]) {
     assert.isAtLeast((yield* upgradeStatus(url, path)) ?? 0, 400, path)
   }
+})
+
+describe("a server's own port without TLS", () => {
+  it.live("closes /raft to the callers of a reverse proxy, but not /rpc", () =>
+    Effect.gen(function*() {
+      const options = yield* single
+      yield* Layer.build(Server.layer(options))
+      const url = options.peers.n1
+      for (const upgrade of ["websocket", "titan-raft"]) {
+        assert.strictEqual(yield* upgradeStatus(url, "/raft", { upgrade }), 101)
+        for (const header of ["Forwarded", "Via", "X-Forwarded-For", "X-Real-IP"]) {
+          assert.strictEqual(yield* upgradeStatus(url, "/raft", { upgrade, [header]: "192.0.2.1" }), 403, header)
+        }
+      }
+      assert.strictEqual(yield* upgradeStatus(url, "/rpc", { "X-Forwarded-For": "192.0.2.1" }), 101)
+    }).pipe(quietly))
 })
 
 describe("a server with a program's routes", () => {
