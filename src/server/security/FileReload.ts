@@ -1,7 +1,7 @@
 /**
  * Reloads files while a server runs. It checks them for changes every few seconds, because not
  * every file system reports changes, and reloads them at once on SIGHUP. If the new files are
- * invalid, it logs an error and the old content stays in force.
+ * invalid, it logs an error and tries again at each check.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -18,6 +18,8 @@ export interface Renewable<A> {
   readonly what: string
   readonly paths: ReadonlyArray<string>
   readonly load: Effect.Effect<A, SettingsError>
+  /** Tells the log what follows from a failed `load`, such as `the old ones stay in force`. */
+  readonly afterFailure: string
   /** Puts the loaded content in force. */
   readonly apply: (loaded: A) => Effect.Effect<void>
   /** Runs after each check, whether the files have changed or not. */
@@ -42,7 +44,7 @@ const hangUps: Effect.Effect<Latch.Latch, never, Scope.Scope> = Effect.gen(funct
  * files, taken before the caller first loaded them.
  */
 export const follow = <A>(
-  { always = Effect.void, apply, load, paths, what }: Renewable<A>,
+  { afterFailure, always = Effect.void, apply, load, paths, what }: Renewable<A>,
   seen: string
 ): Effect.Effect<never> =>
   Effect.gen(function*() {
@@ -58,7 +60,8 @@ export const follow = <A>(
       if (isAsked || found !== known) {
         const loaded = yield* Effect.result(load)
         if (Result.isSuccess(loaded)) {
-          known = found
+          // A load that has waited for a missing file must not make its absence look unchanged.
+          known = found === (yield* SecretFile.fingerprint(paths)) ? found : undefined
           yield* apply(loaded.success)
           yield* Effect.logInfo(`the ${what} were read again`)
         } else {
@@ -66,7 +69,7 @@ export const follow = <A>(
           known = undefined
           const problem = loaded.failure.message
           if (isAsked || isNews(what, problem, yield* Clock.currentTimeMillis)) {
-            const text = `cannot reload the ${what}, so the old ones stay in force: correct the files`
+            const text = `cannot reload the ${what}, so ${afterFailure}: correct the files`
             yield* Effect.annotateLogs(Effect.logError(text), { problem })
           }
         }

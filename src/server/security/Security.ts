@@ -7,6 +7,8 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
+import * as Schedule from "effect/Schedule"
 import { lookup } from "node:dns/promises"
 import { isIP } from "node:net"
 import type { SecureContext, SecureContextOptions } from "node:tls"
@@ -175,6 +177,7 @@ const openTls = Effect.fnUntraced(function*(files: Certificates.Files, id: NodeI
     what: "certificates",
     paths,
     load: Effect.flatMap(Certificates.load(files, id), (loaded) => Certificates.refuseExpired(loaded, files)),
+    afterFailure: "the old ones stay in force",
     apply: (loaded) =>
       Effect.sync(() => {
         current = loaded
@@ -207,6 +210,20 @@ const loadTokens = Effect.fnUntraced(function*(
   return "problem" in parsed ? yield* invalid(`${tokens} ${path}: ${parsed.problem}`) : parsed
 })
 
+/** An editor or a deployment tool may take 3 seconds to replace the tokens file. */
+const replacement = { schedule: Schedule.spaced(500), times: 6 }
+
+/**
+ * Reads the tokens file. Waits for a file that is missing, unreadable or empty, because it passes
+ * through these states while it is replaced.
+ */
+const readReplaced = (name: string, path: string) =>
+  Effect.all({ text: SecretFile.readPublic(name, path), exposure: SecretFile.exposureOf(name, path) }).pipe(
+    Effect.result,
+    Effect.repeat({ ...replacement, while: (read) => Result.isFailure(read) || read.success.text === "" }),
+    Effect.flatMap(Effect.fromResult)
+  )
+
 /**
  * Loads the tokens again. An invalid line or a wrong mode stops a start, but not a reload. Keeping
  * the former file would leave in force what the operator has just taken away. A file that others
@@ -218,8 +235,7 @@ const reloadTokens = Effect.fnUntraced(function*(
   inForce: ReadonlySet<Tokens.Entry>
 ): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
   const name = (yield* SettingNames)("tokens")
-  const exposure = yield* SecretFile.exposureOf(name, path)
-  const text = yield* SecretFile.readPublic(name, path)
+  const { exposure, text } = yield* readReplaced(name, path)
   const problems: Array<string> = []
   const entries = parse(text, (problem) => problems.push(problem))
   if ("problem" in entries) return yield* invalid(`${name} ${path}: ${entries.problem}`)
@@ -238,15 +254,18 @@ const openTokens = Effect.fnUntraced(function*(path: string) {
   const parse = TokenFile.makeParser()
   let inForce = yield* loadTokens(path, parse)
   const tokens = new Tokens.Tokens(inForce)
+  const apply = (entries: ReadonlyArray<Tokens.Entry>): Effect.Effect<void> =>
+    Effect.sync(() => {
+      inForce = entries
+      tokens.replace(entries)
+    })
   const follow = FileReload.follow({
     what: "tokens",
     paths: [path],
-    load: Effect.suspend(() => reloadTokens(path, parse, new Set(inForce))),
-    apply: (entries) =>
-      Effect.sync(() => {
-        inForce = entries
-        tokens.replace(entries)
-      })
+    // The operator may have deleted the file, or made it unreadable, to revoke access.
+    load: Effect.tapError(Effect.suspend(() => reloadTokens(path, parse, new Set(inForce))), () => apply([])),
+    afterFailure: "all tokens are refused",
+    apply
   }, seen)
   return { tokens, follow }
 })
