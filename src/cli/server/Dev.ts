@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { createServer } from "node:net"
-import { basename, join, resolve } from "node:path"
+import { basename, resolve } from "node:path"
 import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
@@ -352,7 +352,7 @@ export const command = Command.make("dev", {
     yield* Effect.mapError(Startup.checkNumbers({ values }), invalidSettings)
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     const problem = permissionProblem() ?? MistypedPaths.problemOf("--data-dir", directory)
-      ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
+      ?? DisposableFolders.problem(directory, "--data-dir")
     if (problem !== undefined) return yield* usageError(problem)
     // Drop the warnings about unknown `TITAN_` variables. The servers inherit those variables and
     // log the warnings themselves.

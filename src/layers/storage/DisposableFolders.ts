@@ -5,6 +5,7 @@ import { existsSync, readdirSync, realpathSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
 import * as Path from "node:path"
 import { StorageError } from "../../services/Storage.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import { isSegmentName } from "./wal/Segment.ts"
 
 /** Folder names that only build tools and package managers use. */
@@ -116,27 +117,28 @@ const betterPath = ({ folder, path }: Found): string => {
   return Path.join(Path.dirname(folder), "data", name === "data" || path === real(folder) ? "" : name)
 }
 
-const refusal = (directory: string, setting: string): string | undefined => {
-  const found = find(directory)
-  if (found?.risk !== "Certain") return undefined
-  const relative = Path.isAbsolute(directory) ? "" : ` A relative path begins at ${process.cwd()}.`
-  return `${setting}: ${
-    describe(found)
-  } with all data.${relative} Nothing was created. Give an absolute path outside ` +
-    `of that folder, such as ${betterPath(found)}`
+/** Returns the first of `path`, `path-2`, … that doesn't exist, so that `mv` nests nothing. */
+const unused = (path: string, number = 1): string => {
+  const candidate = number === 1 ? path : `${path}-${number}`
+  return existsSync(candidate) ? unused(path, number + 1) : candidate
 }
 
 /**
  * Returns an error message if `directory` is in a folder that tools certainly delete. `setting` is
- * the option that the message names. There is no error if `serverDirectory` already has a log, so
- * that an existing server still starts.
+ * the option that the message names.
  */
-export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined =>
-  hasLog(serverDirectory) ? undefined : refusal(directory, setting)
-
-/** Like `problem`, for backups or an archive. Accepts a directory that has any content. */
-export const backupProblem = (directory: string, setting: string): string | undefined =>
-  namesIn(directory).length > 0 ? undefined : refusal(directory, setting)
+export const problem = (directory: string, setting: string): string | undefined => {
+  const found = find(directory)
+  if (found?.risk !== "Certain") return undefined
+  const relative = Path.isAbsolute(directory) ? "" : ` A relative path begins at ${process.cwd()}.`
+  const danger = `${setting}: ${describe(found)} with all data.${relative}`
+  if (namesIn(directory).length === 0) {
+    return `${danger} Nothing was created. Give an absolute path outside of that folder, such as ${betterPath(found)}`
+  }
+  const target = unused(betterPath(found))
+  const move = `mkdir -p ${shellWord(Path.dirname(target))} && mv ${shellWord(found.path)} ${shellWord(target)}`
+  return `${danger} Nothing was changed. Move it while no server uses it, and give its new path: ${move}`
+}
 
 /** Warns if tools may delete `directory`. */
 export const warn = (directory: string): Effect.Effect<void> =>

@@ -11,7 +11,7 @@ import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Path from "node:path"
 import * as BackupDirectory from "../../layers/storage/backups/BackupDirectory.ts"
-import { backupProblem, isWithin } from "../../layers/storage/DisposableFolders.ts"
+import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as Backup from "../../services/node/Backup.ts"
 import { noQuery } from "../../services/node/reads/NoQuery.ts"
@@ -42,10 +42,10 @@ const refuse = (problem: string): Effect.Effect<never, SettingsError> => Effect.
  */
 export const placeProblem = (key: "backupDir" | "archive", values: Complete, name: Name): string | undefined => {
   const { directory: dataDirectory, [key]: directory = "" } = values
-  return directory === "" || isWithin(dataDirectory, directory)
+  return directory === "" || DisposableFolders.isWithin(dataDirectory, directory)
     ? `${name(key)} ${directory}: expected a directory outside of ${name("directory")} ${dataDirectory}, ` +
       "because the backups must outlast it"
-    : backupProblem(directory, name(key))
+    : DisposableFolders.problem(directory, name(key))
 }
 
 /** Reads the backup options from the server's settings. Returns `undefined` if backups are off. */

@@ -1,16 +1,16 @@
 /** Tests which folders count as deleted by tools, and every way in which data is created. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { execSync } from "node:child_process"
 import * as Fs from "node:fs"
 import { dirname, join, relative } from "node:path"
 import { vi } from "vitest"
-import * as LostQuorum from "../../../src/layers/storage/backups/LostQuorum.ts"
 import * as DisposableFolders from "../../../src/layers/storage/DisposableFolders.ts"
 import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import { serve } from "../../../src/promise.ts"
 import { runHere } from "../../cli/titan.ts"
 import { entriesOf, reopen, session, writeOf } from "../../contracts/storage.ts"
-import { quietly, temporaryDirectory } from "../storageDirectory.ts"
+import { temporaryDirectory } from "../storageDirectory.ts"
 import { warnings } from "../warnings.ts"
 
 /** Creates a package with these files. */
@@ -95,32 +95,32 @@ describe("a new data directory", () => {
 
 describe("a directory for backups or an archive in a folder that tools delete", () => {
   it.live.each(["--backup-dir", "--archive"])(
-    "is refused as %s until it has content",
+    "is refused as %s, with the command that moves its content",
     (flag) =>
       Effect.gen(function*() {
         const root = yield* project("dist/used/file")
         const server = ["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:7101", "--data-dir", join(root, "data")]
         const check = (name: string) => runHere([...server, flag, join(root, "dist", name), "--print-config"])
         assert.include((yield* check("new")).stderr, `${flag}: ${root}/dist/new is in ${root}/dist`)
-        assert.strictEqual((yield* check("used")).code, 0)
+        assert.include((yield* check("used")).stderr, `mv ${root}/dist/used ${root}/data/used`)
       })
   )
 })
 
 describe("existing data in a folder that tools delete", () => {
-  it.live("opens with a warning, and can be recovered", () =>
+  it.live("is refused with a command that moves it to an unused path, where it opens", () =>
     Effect.gen(function*() {
-      const root = yield* project(".next/file")
+      const root = yield* project("dist/file", "data/file")
       const first = join(root, "first")
-      const directory = join(root, ".next/n1")
+      const directory = join(root, "dist/data")
       yield* session(layerOf(first), (storage) => storage.persist(writeOf(entriesOf(1, 1, 2))))
       Fs.renameSync(first, directory)
-      const { lines, logged } = warnings()
-      assert.lengthOf((yield* logged(reopen(layerOf(directory)))).entries, 2)
-      assert.lengthOf(lines, 1)
-      assert.include(lines[0], `move the directory to a place such as ${root}/data/n1`)
-      const found = yield* LostQuorum.examine(directory)
-      assert(found._tag === "Member")
-      assert.lengthOf((yield* quietly(LostQuorum.recover(found, { segmentBytes: 5120 }))).entries, 2)
+      const { message } = yield* Effect.flip(reopen(layerOf(directory)))
+      const move = `mkdir -p ${root} && mv ${directory} ${root}/data-2`
+      assert.include(message, move)
+      const server = ["--id", "n1", "--peer", "n1=http://127.0.0.1:7101"]
+      assert.include((yield* runHere(["serve", ...server, "--data-dir", directory])).stderr, move)
+      execSync(move)
+      assert.lengthOf((yield* reopen(layerOf(join(root, "data-2")))).entries, 2)
     }))
 })
