@@ -268,7 +268,15 @@ const findProblem = (options: Given): string | undefined =>
 
 /** Reads the token in the file that the setting `name` gives. */
 export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
-  Effect.map(SecretFile.readSecret(name, path), (text) => Redacted.make(Redacted.value(text).trim()))
+  Effect.flatMap(SecretFile.readSecret(name, path), (secret) => {
+    const text = Redacted.value(secret).trim()
+    // A server that was given its tokens file under this name would let everybody in.
+    return /\ssha256:[0-9a-f]{64}/.test(text)
+      ? Effect.fail(invalid(
+        `${name} ${path}: expected the token of a client, but found hashes of tokens. Give that file as the setting tokens (TITAN_TOKENS)`
+      ))
+      : Effect.succeed(Redacted.make(text))
+  })
 
 /** A server's settings, as `describe` derives them from a program's options. */
 export interface Described {

@@ -105,7 +105,8 @@ const check = Effect.fnUntraced(function*(values: Values) {
       "--tls-key: give the path of the file, not its content, because all users of a machine can read command lines"
     )
   }
-  const misspelt = MisspeltVariables.problem((yield* Sources.Sources).environment, values)
+  const { environment, file } = yield* Sources.Sources
+  const misspelt = MisspeltVariables.problem(environment, values, file === undefined)
   if (misspelt !== undefined) return yield* invalid(misspelt)
   return yield* Startup.check({ values })
 }, Effect.mapError(invalidSettings))
@@ -132,6 +133,8 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
   const checked = yield* check(flags.values)
   yield* Effect.mapError(Tracing.checkEndpoint(flags.otlpEndpoint, "--otlp-endpoint"), invalidSettings)
   if (flags.printConfig) return yield* checkFiles(checked, flags)
+  // Refuses the tokens file as --token-file, with which the server would let everybody in.
+  if (flags.values.tokens === undefined) yield* Credentials.token(flags)
   const { cluster } = checked
   configureV8()
   yield* Effect.flatMap(OnServing, Effect.sync)

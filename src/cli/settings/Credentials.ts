@@ -37,9 +37,10 @@ export const flags = {
  */
 const valid = (token: Redacted.Redacted, from: string): Effect.Effect<Redacted.Redacted, CommandFailed> => {
   const text = Redacted.value(token).trim()
+  const hint = /\ssha256:/.test(text) ? ". A server takes the file with hashes as --tokens (TITAN_TOKENS)" : ""
   return /^[\x21-\x7e]+$/.test(text)
     ? Effect.succeed(Redacted.make(text))
-    : Effect.fail(usageError(`${from}: expected a single token without spaces`))
+    : Effect.fail(usageError(`${from}: expected a single token without spaces${hint}`))
 }
 
 /**

@@ -3,6 +3,7 @@
  * `TITAN_BACKUP_PATH`. A server that ignored it would run without backups, for example, and nobody
  * would notice before the data is lost.
  */
+import { existsSync } from "node:fs"
 import { nearest } from "../../support/KnownOptions.ts"
 import { type Key, keys } from "./ServerSettings.ts"
 import { variable } from "./SettingNames.ts"
@@ -23,8 +24,17 @@ const protecting: ReadonlyArray<Key> = [
   "tokens"
 ]
 
+/** Words that show the setting which a name means, although the rest of the name differs. */
+const keywords: ReadonlyArray<readonly [pattern: RegExp, meant: string]> = [
+  [/BACKUP|^SNAPSHOTS?_?(?:DIR|PATH)/, "BACKUP_DIR"],
+  [/ARCHIV/, "ARCHIVE"],
+  [/TOKENS|^(?:TOKEN|AUTH)_?(?:FILES?|PATH)$/, "TOKENS"],
+  [/^JOIN/, "JOIN"],
+  [/^(?:CONF(?:I?G)?|SETTINGS)(?:_?(?:FILE|PATH))?$/, "CONFIG"]
+]
+
 /** Variables with the token of a client resemble `TITAN_TOKENS`. */
-const isOfClient = (name: string): boolean => /^TITAN_TOKEN(?:_|$)/.test(name)
+const isOfClient = (name: string): boolean => /^TITAN_TOKEN(?:$|_(?!FILES$|PATH$))/.test(name)
 
 /**
  * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call
@@ -40,19 +50,36 @@ export const isOfKubernetes = (name: string, value: string): boolean =>
   /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
-/** Returns the problem if a variable looks like a misspelling of an unset `protecting` setting. */
+/** Returns the variables of the settings that `name` resembles, if it is no setting itself. */
+const meantBy = (name: string): ReadonlyArray<string> => {
+  const known = [...keys.map((key) => variable(key).slice(prefix.length)), "CONFIG"]
+  const given = /^titan[_.-]*(.+)$/i.exec(name)?.[1]?.toUpperCase().replaceAll(/[.-]/g, "_")
+  if (given === undefined || known.some((one) => name === `${prefix}${one}`)) return []
+  // With another prefix, as in TITANIUM_ARCHIVE, only the exact name of a setting counts.
+  const similar = name.startsWith(prefix)
+    ? [nearest(given, known), keywords.find(([pattern]) => pattern.test(given))?.[1]]
+    : [given]
+  return similar.flatMap((one) => one === undefined ? [] : [`${prefix}${one}`])
+}
+
+/**
+ * Returns the problem if a variable looks like a misspelling of an unset `protecting` setting.
+ * `lacksFile` is true for a command that could read a settings file, but has none.
+ */
 export const problem = (
   environment: Readonly<Record<string, string | undefined>>,
-  values: Partial<Record<Key, unknown>>
+  values: Partial<Record<Key, unknown>>,
+  lacksFile = false
 ): string | undefined => {
-  const known = keys.map((key) => variable(key).slice(prefix.length))
+  const unset = protecting.filter((key) => values[key] === undefined).map((key) => variable(key))
+  if (lacksFile) unset.push(`${prefix}CONFIG`)
   for (const [name, value = ""] of Object.entries(environment)) {
-    const given = name.slice(prefix.length)
-    if (!name.startsWith(prefix) || known.includes(given)) continue
+    if (name === "TITAN_TOKEN" && values.tokens === undefined && existsSync(value)) {
+      return "TITAN_TOKEN names a file, but is for the token of a client; did you mean TITAN_TOKENS?"
+    }
     if (isOfClient(name) || isFromTitan(name) || isOfKubernetes(name, value)) continue
-    const meant = `${prefix}${nearest(given, known) ?? (given.startsWith("BACKUP") ? "BACKUP_DIR" : "")}`
-    const key = protecting.find((one) => variable(one) === meant)
-    if (key !== undefined && values[key] === undefined) {
+    const meant = meantBy(name).find((one) => unset.includes(one))
+    if (meant !== undefined) {
       return `${name} is no setting; did you mean ${meant}? Correct it, or give it a name without ${prefix}`
     }
   }
