@@ -15,7 +15,7 @@ import * as LogLevel from "../layers/http/LogLevel.ts"
 import * as MemberRequests from "../layers/http/MemberRequests.ts"
 import * as OtherProtocols from "../layers/http/OtherProtocols.ts"
 import * as RequestBody from "../layers/http/RequestBody.ts"
-import { FoundingRefusal } from "../layers/peer/membership/ClusterDiscovery.ts"
+import { FoundingCheck } from "../layers/peer/membership/ClusterDiscovery.ts"
 import * as TransportHttp from "../layers/peer/TransportHttp.ts"
 import * as TransportSocket from "../layers/peer/TransportSocket.ts"
 import { Verifying } from "../layers/storage/SnapshotBlocks.ts"
@@ -74,8 +74,8 @@ export interface Options extends Assembly.Options {
   readonly clusterId: string
   /** If true, the server waits until the cluster adds it, even if its flags list peers. */
   readonly isToBeAdded?: boolean
-  /** The reason why this server must not begin a new cluster, if there is one. */
-  readonly foundingRefusal?: string | undefined
+  /** Returns the reason why this server must not begin a new cluster, if there is one. */
+  readonly foundingCheck?: Effect.Effect<string | undefined> | undefined
   readonly directory: string
   readonly backups?: AutomaticBackups.Options | undefined
   readonly archive?: ServerArchive.Options | undefined
@@ -172,7 +172,7 @@ export const node = (options: Options, verifying: Verifying) => {
     urls,
     tls: options.security.tls,
     etcdUrl: etcdUrl(options.cluster)
-  }).pipe(Layer.provide(Layer.succeed(FoundingRefusal, options.foundingRefusal)))
+  }).pipe(Layer.provide(Layer.succeed(FoundingCheck, options.foundingCheck)))
   const configuration = begins._tag === "Join" || options.isToBeAdded === true
     ? Configuration.unknown
     : Configuration.ofVoters([...urls.keys()].toSorted(), urls)

@@ -20,7 +20,7 @@ import { Storage } from "../../services/Storage.ts"
 import type { Upload } from "../api/routes/ArchiveUpload.ts"
 import { invalid } from "../ServerError.ts"
 import { type Complete, complete } from "../settings/ServerSettings.ts"
-import type { Name } from "../settings/SettingNames.ts"
+import { type Name, SettingNames } from "../settings/SettingNames.ts"
 import { placeProblem } from "./AutomaticBackups.ts"
 
 export interface Options {
@@ -64,7 +64,7 @@ const locate = Effect.fnUntraced(function*(location: string, values: Complete, n
 /**
  * Reads the archive's options from the server's settings. Returns `undefined` if there is no
  * archive. `own` is the program's own archive Layer, if it has one. Sends no request, so that an
- * unreachable archive never prevents a start.
+ * unreachable archive never prevents the start of a cluster that has begun.
  */
 export const parse = Effect.fnUntraced(function*(
   values: Complete,
@@ -93,7 +93,7 @@ const checkedAgainst = Effect.fnUntraced(function*(
   const storage = yield* Storage
   if (!RestoredId.hasPresentFormat(storage.identity.clusterId)) return storage
   const FirstStart = yield* Effect.promise(() => import("../../features/archive/reading/FirstStart.ts"))
-  return FirstStart.checking(storage, archive)
+  return FirstStart.checking(storage, archive, (yield* SettingNames)("archive"))
 })
 
 /**

@@ -5,35 +5,36 @@
  */
 import * as Effect from "effect/Effect"
 import { Archive } from "../../features/archive/Archive.ts"
+import { untilAnswered } from "../../features/archive/reading/ArchiveWait.ts"
 import type * as ServerArchive from "../background/ServerArchive.ts"
-import { SettingNames } from "../settings/SettingNames.ts"
-
-/** An unreachable archive must not prevent a start, so the search ends after this long. */
-const searchMsMax = 10_000
+import type { Name } from "../settings/SettingNames.ts"
 
 /**
  * Returns the reason why this server must not begin the cluster `clusterId`, if the archive has a
- * history of that cluster. The server may still join an existing cluster.
+ * history of that cluster. Waits until the archive answers.
  */
-export const find = Effect.fnUntraced(
-  function*({ layer }: ServerArchive.Options, clusterId: string) {
-    const name = yield* SettingNames
-    const { folders, location } = yield* Effect.provide(
-      Effect.flatMap(Archive, ({ folders, location }) => Effect.map(folders, (folders) => ({ folders, location }))),
-      layer,
-      { local: true }
-    )
-    const history = folders.find((folder) => folder.startsWith(clusterId))
-    if (history === undefined) return undefined
-    return `no server in ${name("peers")} has data, but the archive has the history ${location}/${history} of a ` +
-      "cluster that began with the same servers. So this server does not begin an empty one. " +
-      `If the data is in another directory, correct ${name("directory")}. ` +
-      `If that cluster runs on other servers, start this one with ${name("join")} and only its own URL in ${
-        name("peers")
-      }. If its data is lost, restore it with titan snapshot restore. ` +
-      "This start has written files, so restore into a new directory, and make it the data directory. " +
-      `To begin without that data, give all servers another ${name("cluster")} or ${name("archive")}`
-  },
-  Effect.timeout(searchMsMax),
-  Effect.orElseSucceed(() => undefined)
-)
+export const find = Effect.fnUntraced(function*(
+  { layer }: ServerArchive.Options,
+  clusterId: string,
+  name: Name
+): Effect.fn.Return<string | undefined> {
+  const listing = Effect.flatMap(
+    Archive,
+    ({ folders, location }) => Effect.map(folders, (folders) => ({ folders, location }))
+  )
+  const { folders, location } = yield* untilAnswered(
+    Effect.provide(listing, layer, { local: true }),
+    "this server waits for its archive before it begins a new cluster, because the archive may show that the cluster " +
+      `has had data. To begin without that check, start all servers once without ${name("archive")}`
+  )
+  const history = folders.find((folder) => folder.startsWith(clusterId))
+  if (history === undefined) return undefined
+  return `no server in ${name("peers")} has data, but the archive has the history ${location}/${history} of a ` +
+    "cluster that began with the same servers. So this server does not begin an empty one. " +
+    `If the data is in another directory, correct ${name("directory")}. ` +
+    `If that cluster runs on other servers, start this one with ${name("join")} and only its own URL in ${
+      name("peers")
+    }. If its data is lost, restore it with titan snapshot restore. ` +
+    "This start has written files, so restore into a new directory, and make it the data directory. " +
+    `To begin without that data, give all servers another ${name("cluster")} or ${name("archive")}`
+})

@@ -143,7 +143,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     cluster,
     clusterId,
     isToBeAdded,
-    foundingRefusal: asksArchive ? yield* EarlierCluster.find(archive, clusterId) : undefined,
+    foundingCheck: asksArchive ? EarlierCluster.find(archive, clusterId, yield* SettingNames) : undefined,
     directory,
     backups,
     archive: archive && { ...archive, origin: yield* Origin.read(directory) },

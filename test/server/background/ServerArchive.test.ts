@@ -126,6 +126,7 @@ describe("a server with an archive", () => {
     Effect.gen(function*() {
       const { get, options, root, statusWhen, url } = yield* alone
       const archive = join(root, "archive")
+      yield* Effect.provide(put, Server.layer(options))
       writeFileSync(archive, "")
       yield* Effect.gen(function*() {
         const { revision } = yield* put

@@ -5,36 +5,38 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { type Recovered, type Storage, StorageError } from "../../../services/Storage.ts"
+import { type KnownDisks, type Recovered, type Storage, StorageError } from "../../../services/Storage.ts"
 import type { Archive } from "../Archive.ts"
+import { untilAnswered } from "./ArchiveWait.ts"
 import { locationOf } from "./RestorePlan.ts"
 import * as UsedRevisions from "./UsedRevisions.ts"
 
-/** The longest time for which the archive can delay a start. */
-const waitMsMax = 10_000
-
 /**
  * Returns the index after which the cluster begins, or `undefined` if it has begun. The snapshot of
- * a restore has a term of the former cluster, and the first leader appends an entry to it.
+ * a restore has a term of the former cluster, and the first leader appends an entry to it. A member
+ * that has compacted its whole log can look the same, but it has voted or met another server.
  */
-const beginningOf = ({ entries, hardState, movesTo, snapshot: { last } }: Recovered): LogIndex | undefined =>
-  movesTo ?? (last.index > 0 && entries.length === 0 && last.term < hardState.term ? last.index : undefined)
+const beginningOf = (
+  { entries, hardState, movesTo, snapshot: { last } }: Recovered,
+  { disks }: KnownDisks
+): LogIndex | undefined => {
+  const hasTakenPart = entries.length > 0 || hardState.votedFor !== undefined || disks.size > 0
+  return movesTo ?? (last.index > 0 && last.term < hardState.term && !hasTakenPart ? last.index : undefined)
+}
 
 const check = Effect.fnUntraced(function*(
   archive: Archive["Service"],
-  { clusterId, nodeId }: Storage["Service"]["identity"],
-  recovered: Recovered
+  { identity: { clusterId, nodeId }, knownDisks }: Storage["Service"],
+  recovered: Recovered,
+  setting: string
 ): Effect.fn.Return<void, StorageError> {
-  const index = beginningOf(recovered)
+  const index = beginningOf(recovered, knownDisks)
   if (index === undefined) return
-  const used = yield* Effect.catch(Effect.timeout(UsedRevisions.list(archive), waitMsMax), () =>
-    // The outage that made the restore necessary may have hit the archive too.
-    Effect.as(
-      Effect.logWarning(
-        `could not list ${archive.location}, so this server starts without comparing revisions with it`
-      ),
-      []
-    ))
+  const used = yield* untilAnswered(
+    UsedRevisions.list(archive),
+    `this server waits for the archive ${archive.location} before its first start, because fencing tokens would go ` +
+      `back if another cluster there has higher revisions. To go on without that check, start it with another ${setting} or none`
+  )
   const above = UsedRevisions.findAbove(used, clusterId, index)
   if (above === undefined) return
   const repeat = recovered.movesTo === undefined
@@ -48,9 +50,16 @@ const check = Effect.fnUntraced(function*(
   return yield* new StorageError({ reason: "Failed", path: nodeId, message })
 })
 
-/** Adds the check to `recover`, so that it runs before the server writes an entry. */
-export const checking = (storage: Storage["Service"], archive: Archive["Service"]): Storage["Service"] => ({
+/**
+ * Adds the check to `recover`, so that it runs before the server writes an entry. `setting` is the
+ * name of the archive's setting.
+ */
+export const checking = (
+  storage: Storage["Service"],
+  archive: Archive["Service"],
+  setting: string
+): Storage["Service"] => ({
   ...storage,
   recover: (configuration) =>
-    Effect.tap(storage.recover(configuration), (recovered) => check(archive, storage.identity, recovered))
+    Effect.tap(storage.recover(configuration), (recovered) => check(archive, storage, recovered, setting))
 })

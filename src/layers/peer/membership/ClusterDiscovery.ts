@@ -14,16 +14,17 @@ import type { MemberState, Refused, Welcome } from "../connections/PeerRpc.ts"
 import { ClusterChoice, type Verdict } from "./ClusterChoice.ts"
 
 /**
- * The reason why this server must not begin a new cluster, if its program knows one. The server may
- * still take part in a cluster that exists.
+ * Returns the reason why this server must not begin a new cluster, if its program knows one. It may
+ * wait for long, so it runs only if the server finds no cluster in which to take part.
  */
-export const FoundingRefusal = Context.Reference<string | undefined>("titan/layers/peer/FoundingRefusal", {
-  defaultValue: () => undefined
-})
+export const FoundingCheck = Context.Reference<Effect.Effect<string | undefined> | undefined>(
+  "titan/layers/peer/FoundingCheck",
+  { defaultValue: () => undefined }
+)
 
 interface Options {
   readonly id: NodeId
-  readonly foundingRefusal: string | undefined
+  readonly foundingCheck: Effect.Effect<string | undefined> | undefined
   readonly onBeginning: (configuration: Configuration.Configuration) => void
 }
 
@@ -38,15 +39,19 @@ const listed = (ids: ReadonlyArray<NodeId>): string => ids.join(" ")
 export class ClusterDiscovery {
   readonly #options: Options
   readonly #otherCluster = Deferred.makeUnsafe<OtherCluster>()
+  readonly #searchEnded = Deferred.makeUnsafe<void>()
   /**
    * The search for this server's cluster, or `undefined` if the server already knows its cluster.
    */
   #choice: ClusterChoice | undefined
   /** True once the node was told that a member has to add this server. */
   #isWaiting = false
+  /** The progress of the `FoundingCheck`. */
+  #check: "Due" | "Running" | "Passed" | { readonly refusal: string }
 
   constructor(options: Options) {
     this.#options = options
+    this.#check = options.foundingCheck === undefined ? "Passed" : "Due"
   }
 
   /**
@@ -119,9 +124,31 @@ export class ClusterDiscovery {
     return verdict === "Begins"
   }
 
-  /** Returns the `FoundingRefusal`, if the answers would make this server begin a cluster. */
+  /** True if the answers so far would make this server begin a new cluster. */
+  get wouldFound(): boolean {
+    return this.#choice?.verdict === "Begins" && this.#choice.isFirst()
+  }
+
+  /** Returns the effect that runs the `FoundingCheck`, but only at the first call. */
+  takeCheck(): Effect.Effect<void> | undefined {
+    const { foundingCheck } = this.#options
+    if (foundingCheck === undefined || this.#check !== "Due") return undefined
+    this.#check = "Running"
+    const checked = Effect.map(foundingCheck, (refusal) => {
+      this.#check = refusal === undefined ? "Passed" : { refusal }
+    })
+    // The other servers may pass their checks first, and begin the cluster.
+    return Effect.raceFirst(checked, Deferred.await(this.#searchEnded))
+  }
+
+  /** True if the `FoundingCheck` has found nothing, or there is none. */
+  get mayFound(): boolean {
+    return this.#check === "Passed"
+  }
+
+  /** Returns the refusal of the `FoundingCheck`, if this server would begin a new cluster. */
   get refusal(): string | undefined {
-    return this.#choice?.verdict === "Begins" && this.#choice.isFirst() ? this.#options.foundingRefusal : undefined
+    return this.wouldFound && typeof this.#check === "object" ? this.#check.refusal : undefined
   }
 
   /**
@@ -131,8 +158,8 @@ export class ClusterDiscovery {
   begin(): boolean {
     const choice = this.#choice
     if (choice === undefined) return true
-    if (choice.verdict !== "Begins" || this.refusal !== undefined) return false
-    this.#choice = undefined
+    if (choice.verdict !== "Begins" || (this.wouldFound && !this.mayFound)) return false
+    this.endSearch()
     this.#options.onBeginning(choice.list)
     return true
   }
@@ -144,6 +171,7 @@ export class ClusterDiscovery {
   endSearch(): boolean {
     const wasNew = this.#choice !== undefined
     this.#choice = undefined
+    Deferred.doneUnsafe(this.#searchEnded, Exit.void)
     return wasNew
   }
 

@@ -18,7 +18,7 @@ import { DiskRefused, type OtherCluster, PeerInbox } from "../connections/PeerIn
 import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
-import { ClusterDiscovery, FoundingRefusal } from "./ClusterDiscovery.ts"
+import { ClusterDiscovery, FoundingCheck } from "./ClusterDiscovery.ts"
 import { type Report, reportIn, sinceOf } from "./DiskReports.ts"
 import * as DuplicateId from "./DuplicateId.ts"
 import { withFailureLog } from "./FailedWrites.ts"
@@ -105,7 +105,6 @@ interface Options {
 
 interface Known extends Options {
   readonly identity: Identity
-  readonly foundingRefusal: string | undefined
   readonly addresses: Addresses
   readonly levels: PeerLevels
   readonly disks: PeerDisks
@@ -143,6 +142,8 @@ const decide = (known: Known): Effect.Effect<unknown> =>
   Effect.suspend(() => {
     const mayBegin = known.discovery.decide()
     known.ownDisk.reconsider()
+    const check = known.discovery.wouldFound ? known.discovery.takeCheck() : undefined
+    if (check !== undefined) return Effect.forkIn(Effect.andThen(check, decide(known)), known.scope)
     const { refusal } = known.discovery
     if (refusal !== undefined) known.ownDisk.stop(new DiskRefused({ message: refusal }))
     return mayBegin && known.admission.isDue((one) => known.addresses.of(one) !== undefined)
@@ -343,7 +344,8 @@ const reconfigure = (known: Known): PeerRegistry["reconfigure"] => {
     hasBegun = true
     admission.begin(next, isEmpty)
     // A sole voter has no peer to ask, so it searches only to be refused before it elects itself.
-    const searches = isEmpty && (!admission.isOpen || known.foundingRefusal !== undefined)
+    if (isEmpty && admission.isOpen) yield* discovery.takeCheck() ?? Effect.void
+    const searches = isEmpty && (!admission.isOpen || !discovery.mayFound)
     if (!searches) return admission.isOpen ? yield* Effect.asVoid(admit(known)) : undefined
     yield* Effect.forkIn(discovery.start(next), known.scope)
     yield* decide(known)
@@ -375,8 +377,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const { id, urls } = options
   const addresses = new Addresses(id, urls)
   const levels = new PeerLevels()
-  const foundingRefusal = yield* FoundingRefusal
-  const discovery = new ClusterDiscovery({ ...options, foundingRefusal })
+  const discovery = new ClusterDiscovery({ ...options, foundingCheck: yield* FoundingCheck })
   const isMember = (one: NodeId): boolean => addresses.isMember(one)
   const isNew = (): boolean => discovery.standing === "New"
   const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), isMember, isNew)
@@ -393,7 +394,6 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     ...options,
     reportedDisks: () => [...disks.known].filter(([one]) => isMember(one) && !disks.isTentative(one)),
     identity: storage.identity,
-    foundingRefusal,
     addresses,
     levels,
     disks,
