@@ -11,6 +11,7 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import * as Predicate from "effect/Predicate"
 import * as Tracer from "effect/Tracer"
 import { baseOf } from "../../../../../services/time/WatchedClock.ts"
 import { requestStayMs } from "../../../model/Limits.ts"
@@ -21,9 +22,24 @@ type AnyFiber = Fiber.Fiber<unknown, unknown>
 interface Tracked {
   sinceMs: number
   hasForked: boolean
+  /** The fiber's latest operation. A fiber that waits has stopped in it. */
+  operation?: object
   /** The fiber that has started this one. It is known only if this one began to run at once. */
   readonly parent: AnyFiber | undefined
 }
+
+const sourceOf = (operation: object): string | undefined =>
+  Object.values(operation).find(Predicate.isFunction)?.toString()
+
+/**
+ * Identifies the operations that wait for a promise. Effect gives all waiting operations one type,
+ * so only the source of their callback tells them apart.
+ */
+const promiseSources: ReadonlySet<string | undefined> = new Set(
+  [Effect.promise(() => Promise.resolve()), Effect.tryPromise(() => Promise.resolve())].flatMap((one) =>
+    sourceOf(one) ?? []
+  )
+)
 
 type Watching = Tracer.Tracer & { readonly unwatched?: Tracer.Tracer }
 
@@ -72,6 +88,17 @@ export class Requests {
     return [...this.#fibers.keys()].some((fiber) => !parents.has(fiber) && this.#isRequest(fiber))
   }
 
+  /**
+   * True if a request waits for a promise, as `fetch` does. No call of the job can end that wait,
+   * so it is certainly outside work. Any other wait may be a join or a `Semaphore`, which lasts as
+   * long as a call.
+   */
+  get awaitsPromise(): boolean {
+    return [...this.#fibers].some(([fiber, { operation }]) =>
+      operation !== undefined && this.#isRequest(fiber) && promiseSources.has(sourceOf(operation))
+    )
+  }
+
   #isRequest(fiber: AnyFiber): boolean {
     return this.#fibers.get(fiber)?.hasForked === false && !this.#known.has(fiber)
   }
@@ -106,6 +133,8 @@ export class Requests {
       span: tracer === Tracer.nativeTracer ? tracer.span : (options) => tracer.span(options),
       context: (operation, fiber) => {
         if (!this.#fibers.has(fiber) && fiber.getRef(Clock.Clock) === clock) this.#add(fiber)
+        const state = this.#fibers.get(fiber)
+        if (state !== undefined) state.operation = operation
         const started = this.#started
         const outer = this.#running
         this.#running = fiber
@@ -113,7 +142,6 @@ export class Requests {
           return tracer.context ? tracer.context(operation, fiber) : operation["~effect/Effect/evaluate"](fiber)
         } finally {
           this.#running = outer
-          const state = this.#fibers.get(fiber)
           if (state !== undefined) state.hasForked = this.#started > started
         }
       }

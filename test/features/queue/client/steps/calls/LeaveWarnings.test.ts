@@ -55,6 +55,30 @@ it.effect.each(
     }))
 )
 
+it.effect.each(["race", "timeout", "patched"] as const)(
+  "a request that waits for a promise gets its answer after more than a minute: %s",
+  (shape) =>
+    simulated(Effect.gen(function*() {
+      const answer = Promise.withResolvers<string>()
+      const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
+        const request = Effect.tryPromise(() => answer.promise)
+        const nap = Effect.as(job.sleep("deadline", 120_000), "late")
+        const timed = Effect.timeoutOrElse(request, { duration: 120_000, orElse: () => Effect.succeed("late") })
+        const patch = Effect.andThen(Effect.promise(() => answer.promise), job.patched("answer"))
+        const handlers: Record<typeof shape, Task> = {
+          race: Effect.flatMap(Effect.raceFirst(request, nap), step),
+          timeout: Effect.all([job.waitFor("paid"), Effect.flatMap(timed, step)], { concurrency: 2 }),
+          patched: Effect.flatMap(Effect.andThen(Effect.forkChild(nap), patch), (is) => step(is ? "answer" : "old"))
+        }
+        return handlers[shape]
+      })
+      assert.strictEqual(yield* stateAfter(90_000), "running")
+      answer.resolve("answer")
+      yield* stateAfter(5000)
+      assert.deepStrictEqual([done, warnsOf("outside of steps")], [["answer"], [false, false]])
+    }))
+)
+
 it.effect.each(["race", "forEach", "join", "lock", "locks", "reports"] as const)(
   "a job whose requests are in steps leaves without a warning of them: %s",
   (shape) =>
