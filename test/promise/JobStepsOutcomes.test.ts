@@ -290,6 +290,18 @@ describe("a step of a workflow", () => {
     }
   )
 
+  it("fails its job if a replay tests for an unlisted class that no step of its process has thrown", async () => {
+    const { jobs } = await start()
+    void jobs.workflow(async (_, job) => {
+      // Each run has a new class, as a new process would.
+      class SoldOut extends Error {}
+      const error = await job.step("ship", () => Promise.reject(new SoldOut()), { attempts: 1 }).catch((one) => one)
+      await job.sleep("wait", "10 seconds")
+      return error instanceof SoldOut
+    })
+    assert.include(await failure(jobs.run(1)), "give the worker the option errors: [SoldOut]")
+  })
+
   it("fails its job if the handler tests for an unlisted class of Schema", async () => {
     class Expired extends Schema.TaggedError<Expired>()("Expired", {}) {}
     const { jobs } = await start()

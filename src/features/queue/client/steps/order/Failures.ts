@@ -7,7 +7,6 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
-import { propertiesOf } from "../../../../../support/Properties.ts"
 import type { Ending, HeldJob } from "../../HeldJobs.ts"
 import { Unrecoverable } from "../../JobErrors.ts"
 import * as ClassTests from "../records/ClassTests.ts"
@@ -107,23 +106,18 @@ export class FinalFailures implements Failures {
 
   replay({ path, position }: Pick<Entry, "path" | "position">, failure: Failure): Effect.Effect<never> {
     const { steps } = this.#run.worker
-    const { cause, missingClass } = new ErrorCopy(failure.error, steps.errors)
+    const { cause } = new ErrorCopy(failure.error, steps.errors)
     const { callCount, timeline } = this.#sequencer
     const isFollowed = (): boolean => this.#sequencer.callCount > callCount || (timeline?.lastBegunAt ?? 0) > position
     const error = Cause.squash(cause)
     this.#given.push({ path, failure, error, isFollowed })
-    ClassTests.watch(error, failure.error, (className) => this.#refuseTest(className))
-    // Don't warn about an error with a `_tag`, because programs can recognize it without its class.
-    const isSafe = missingClass === undefined || ClassTests.isPrepared(missingClass) || "_tag" in propertiesOf(error)
-    const warning = isSafe ? Effect.void : steps.warnOnce(
-      `gets the error of a step without its class ${missingClass}, so instanceof is false for it; list the class in the worker's option errors`
-    )
-    return Effect.andThen(warning, Effect.failCause(cause as Cause.Cause<never>))
+    ClassTests.watch(error, failure.error, steps.errors, (className) => this.#refuseTest(className))
+    return Effect.failCause(cause as Cause.Cause<never>)
   }
 
   /**
    * Fails the job before its handler makes another call. Letting it go on in the right branch is
-   * not enough, because a replay in another process would take the other one.
+   * not enough, because the copy lacks the class's methods and nested texts.
    */
   #refuseTest(className: string): void {
     const problem = `the handler tests the error of a step with instanceof ${className}, but gets a copy without `
