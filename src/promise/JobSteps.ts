@@ -177,8 +177,8 @@ export const deferOf = (attempt: Attempt, defer: JobQueue.DurableJob["defer"]) =
 
 interface StepsOfAttempt extends Steps {
   readonly patched: (name: string) => Promise<boolean>
-  /** Call this once the handler has returned. It is no method of the job. */
-  readonly awaitForgotten: () => Promise<void> | undefined
+  /** Runs the handler, and waits for the steps that it leaves behind. */
+  readonly runHandler: <A>(handler: () => Promise<A> | A) => Promise<A>
 }
 
 export const stepsOf = (attempt: Attempt): StepsOfAttempt => {
@@ -236,7 +236,15 @@ export const stepsOf = (attempt: Attempt): StepsOfAttempt => {
       const problem = functionProblem(body, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return call(checked(steps, options, retryNames, begin, problem), "step") as never
     },
-    awaitForgotten: () => host?.awaitForgotten(),
+    runHandler: async (handler) => {
+      const result = await unlessCutByClosing(async () => {
+        const returned = await handler()
+        host?.noteReturn()
+        return returned
+      })
+      await host?.awaitForgotten()
+      return result
+    },
     patched: (name) => call(patched(steps(), name)),
     sleep: (name, until) => call(sleep(steps(), name, until)),
     waitFor: (name, options = {}) => {

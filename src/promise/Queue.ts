@@ -376,11 +376,9 @@ const attempting =
       const begin = async (given: RunningJob, mayBeCut: () => boolean) => {
         const readReason = (): unknown => given.signal.reason
         const attempt = { context, controller, locks, mayBeCut, readReason, steps, unlessCutByClosing }
-        const { awaitForgotten, ...methods } = stepsOf(attempt)
+        const { runHandler, ...methods } = stepsOf(attempt)
         const whole = Object.assign(given, methods, { defer: deferOf(attempt, defer) })
-        const result = await unlessCutByClosing(() => perform(payload, whole))
-        await awaitForgotten()
-        return result
+        return await runHandler(() => perform(payload, whole))
       }
       const work = () => locks.enter(() => noticingEnd(running, begin, finish))
       return untilSettled(work, controller, ending)

@@ -15,6 +15,7 @@ import type { Host } from "../features/queue/client/steps/order/Run.ts"
 import { isCopy } from "../features/queue/client/steps/records/ErrorCopy.ts"
 import { stepsMax } from "../features/queue/model/Limits.ts"
 import type { ClosingSignal } from "./ClosingSignal.ts"
+import { DetachedCalls } from "./DetachedCalls.ts"
 import { forCaller } from "./Errors.ts"
 import { currentPart, type JobLocks } from "./JobLocks.ts"
 import { StepPromise } from "./StepPromise.ts"
@@ -84,6 +85,11 @@ export class StepHost implements Host {
   readonly #attempt: Attempt
   readonly #ignored = new Map<object, unknown>()
   readonly #forgotten = new Map<object, Promise<void>>()
+  readonly #detached = new DetachedCalls(() => new Promise(afterMicrotasks), (promise, error) => {
+    // No code awaits the function around the call, so the job fails instead of the process.
+    this.#ignored.set(promise, error)
+    handleRejections(this.#attempt.locks)
+  })
   /**
    * The `reject` functions of steps and waits whose promises were left pending when the run ended.
    * A step that still runs may be awaiting one of these calls.
@@ -138,8 +144,18 @@ export class StepHost implements Host {
    */
   async awaitForgotten(): Promise<void> {
     const steps = this.#attempt.steps()
-    if (!steps.rules.hidesOwnErrors || steps.suspension !== undefined || steps.hasSeenFailure) return
-    for (const settled of this.#forgotten.values()) await settled
+    if (!steps.rules.hidesOwnErrors || steps.suspension !== undefined) return
+    const { hasSeenFailure } = steps
+    do {
+      for (const ended of this.#detached.pending) await ended
+      if (hasSeenFailure) return
+      for (const settled of this.#forgotten.values()) await settled
+    } while (this.#detached.pending.size > 0)
+  }
+
+  /** Call this in the first reaction to the handler's result. */
+  noteReturn(): void {
+    if (this.#attempt.steps().rules.hidesOwnErrors) this.#detached.noteReturn()
   }
 
   /**
@@ -187,6 +203,7 @@ export class StepHost implements Host {
     const caller = currentPart()
     const fork = Effect.runForkWith(context)
     const call = { isSettled: false }
+    const noteThen = caller?.within === undefined ? this.#detached.begin() : undefined
     const result = new StepPromise<A>((succeed, fail) => {
       const reject = (error: unknown): void => {
         call.isSettled = true
@@ -218,6 +235,10 @@ export class StepHost implements Host {
       })
     })
     const forgotten = kind === "step" ? this.#forgotten : undefined
-    return result.watch({ onAwait: () => locks.noteAwait(call), ignored: this.#ignored, forgotten })
+    const onAwait = (promise: StepPromise<unknown>): void => {
+      locks.noteAwait(call)
+      noteThen?.(promise)
+    }
+    return result.watch({ onAwait, ignored: this.#ignored, forgotten })
   }
 }

@@ -6,7 +6,7 @@
 
 export interface Watcher {
   /** Called when code awaits the promise, in the asynchronous context of that code. */
-  readonly onAwait: () => void
+  readonly onAwait: (promise: StepPromise<unknown>) => void
   /** The errors of the rejected promises that no code has awaited. */
   readonly ignored: Map<object, unknown>
   /**
@@ -31,6 +31,11 @@ export class StepPromise<A> extends Promise<A> {
     return this
   }
 
+  /** Works like `then`, but doesn't count as awaiting the promise. */
+  observe<B>(onResult: () => Promise<B>, onError: (error: unknown) => Promise<B>): Promise<B> {
+    return super.then(onResult, onError)
+  }
+
   // oxlint-disable-next-line unicorn/no-thenable
   override then<B = A, C = never>(
     onResult?: ((value: A) => B | PromiseLike<B>) | null,
@@ -41,7 +46,7 @@ export class StepPromise<A> extends Promise<A> {
     this.#isAwaited = true
     this.#watcher.ignored.delete(this)
     this.#watcher.forgotten?.delete(this)
-    this.#watcher.onAwait()
+    this.#watcher.onAwait(this)
     return derived.watch(typeof onError === "function" ? { ...this.#watcher, forgotten: undefined } : this.#watcher)
   }
 }

@@ -25,6 +25,44 @@ describe("an unfinished step", () => {
     assert.deepStrictEqual([await jobs.run(1), seen], ["done", ["ship"]])
   })
 
+  it("completes, with the calls after it, if it was begun in forEach", async () => {
+    const { jobs, seen, titan } = await start()
+    void jobs.workflow(async (_, job) => {
+      const items = await job.step("list", () => [1, 2])
+      items.forEach(async (item) => {
+        await job.step(`pack ${item}`, () => titan.clock.sleep(5000 * item))
+        await job.sleep(`rest ${item}`, 10_000)
+        await job.step(`ship ${item}`, () => seen.push(item)).then(() => {})
+      })
+      return "done"
+    })
+    assert.deepStrictEqual([await jobs.run(1), seen], ["done", [1, 2]])
+  })
+
+  it("fails its job, and not the process, if it was begun in forEach and fails", async () => {
+    const { jobs, seen } = await start()
+    void jobs.workflow((_, job) =>
+      [1].forEach(async () => {
+        await job.step("charge", decline(seen), { attempts: 2, backoff: "5 seconds" })
+      })
+    )
+    assert.match(await failure(jobs.run(1)), /has never awaited it: try 2/)
+  })
+
+  it("doesn't go on if it has lost a race against a promise that was settled already", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void jobs.workflow((_, job) => {
+      const deliver = async () => {
+        await job.step("pack", () => titan.clock.sleep(5000))
+        await job.step("ship", () => seen.push("ship"))
+      }
+      return Promise.race([Promise.resolve("cancelled"), deliver()])
+    })
+    assert.strictEqual(await jobs.run(1), "cancelled")
+    await advance("1 minute")
+    assert.deepStrictEqual(seen, [])
+  })
+
   it.each(["has lost a race", "was skipped after the error of another"])(
     "doesn't hold its job if it %s",
     async (how) => {
