@@ -23,6 +23,7 @@ import { StopRequest } from "../services/scheduling/StopRequest.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
 import * as Iterators from "./Iterators.ts"
+import * as NestedCalls from "./NestedCalls.ts"
 import { RunningWork, type Work } from "./RunningWork.ts"
 
 /**
@@ -268,7 +269,8 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     options: O | undefined
   ): Promise<A> => {
     const [others, abortable] = checked(closed.signal, options)
-    return await settle(runtime, (store) => ask(store, others), abortable, abortable.signal)
+    const enclosed = NestedCalls.capture()
+    return await settle(runtime, (store) => enclosed(ask(store, others)), abortable, abortable.signal)
   }
   const begin = async <A, E, O extends Abortable>(
     described: Work,
@@ -297,7 +299,9 @@ export const make = (runtime: Runtime, runOutside: RunOutside = Effect.runPromis
     options: O | undefined
   ): Promise<void> => {
     const detached: typeof ask = (...given) => Spans.detached(ask(...given))
-    return endingQuietly(options, untilClosed(begin({ ...described, isLasting: true }, detached, options)))
+    // A worker's jobs are no part of the transaction that happens to start it.
+    const begun = NestedCalls.within([], () => begin({ ...described, isLasting: true }, detached, options))
+    return endingQuietly(options, untilClosed(begun))
   }
   /** Keeps a lease until it is released, or until the client closes. */
   const hold = <E>(lease: Effect.Effect<Lease, E, Scope.Scope>) => held(lease, leases)

@@ -4,6 +4,7 @@ import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
+import * as RepeatedCallback from "../../services/machine/requests/RepeatedCallback.ts"
 import * as Spans from "../../services/observation/Spans.ts"
 import * as Durations from "../../services/options/Durations.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
@@ -66,5 +67,5 @@ export const run = <A, E, R>(
             return Spans.within(limited(options.timeLimit, work(run, finish)), () => spanOf(run))
           },
           requested
-        )))
+        )).pipe(RepeatedCallback.outside))
   )

@@ -13,6 +13,7 @@ import type * as Tracer from "effect/Tracer"
 import { briefly } from "../../layers/kv/client/ShutdownDeadline.ts"
 import * as KeyValueClient from "../../layers/kv/KeyValueClient.ts"
 import { layerPer } from "../../services/composition/LayerPerService.ts"
+import * as RepeatedCallback from "../../services/machine/requests/RepeatedCallback.ts"
 import type * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { shown } from "../expiring-state/ErrorMessages.ts"
@@ -138,6 +139,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
         return job
       }).pipe(
         (adding) => Spans.producing("send", name, adding),
+        RepeatedCallback.guard,
         Effect.asVoid,
         Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))
       ),

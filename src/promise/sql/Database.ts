@@ -14,9 +14,9 @@ import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as RealTime from "../../services/time/RealTime.ts"
 import { forCaller, fromProgram } from "../Errors.ts"
+import * as NestedCalls from "../NestedCalls.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
 import { type BeginOptions, encloseKey, enterKey, modeKey } from "./DriverHooks.ts"
-import * as NestedCalls from "./NestedCalls.ts"
 
 /**
  * A row whose type the program has not named.
@@ -101,8 +101,8 @@ export interface Database extends Statements<Reading & Abortable> {
   readonly migrate: (script: string, options?: Abortable) => Promise<void>
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
-   * again, so it must have no other effects. A write to this database without `tx` is refused. If
-   * `body` throws, nothing is changed.
+   * again, so it must have no other effects. Any write without `tx` is refused. If `body` throws,
+   * nothing is changed.
    *
    * Await each call of `tx`, because a failed call that nothing awaits fails the transaction.
    */
@@ -136,14 +136,11 @@ const statementsOf = <O extends Abortable, P>(
   run: Run,
   on: Effect.Effect<Sql.Statements<P>>
 ): Statements<O> => {
-  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) => {
-    const provide = NestedCalls.capture()
-    return run(
-      (_, others) =>
-        provide(Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P))),
+  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) =>
+    run(
+      (_, others) => Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P)),
       options
     ) as Promise<never>
-  }
   return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
 }
 
@@ -246,7 +243,7 @@ export const make =
     )
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
     const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
-      const used = NestedCalls.capture()(Effect.flatMap(database, use))
+      const used = Effect.flatMap(database, use)
       return run(onlySignal(() => used, `this method of the database "${name}"`), options)
     }
     return {

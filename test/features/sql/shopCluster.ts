@@ -4,7 +4,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
-import { Enclosing } from "../../../src/features/sql/client/Nesting.ts"
+import * as Nesting from "../../../src/features/sql/client/Nesting.ts"
 import * as Database from "../../../src/features/sql/Database.ts"
 import * as Client from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
@@ -47,6 +47,6 @@ export const timeOf = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<n
 
 /** Runs an effect as unrelated code would, outside of the caller's transactions. */
 export const elsewhere = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.flatMap(Effect.forkChild(Effect.provideService(effect, Enclosing, []), { startImmediately: true }), Fiber.join)
+  Effect.flatMap(Effect.forkChild(Nesting.within(effect, []), { startImmediately: true }), Fiber.join)
 
 export const upTo = (count: number): Array<number> => Array.from({ length: count }, (_, i) => i + 1)

@@ -12,6 +12,7 @@ import { malformed, refuseIf } from "../../../layers/kv/client/StoreAccess.ts"
 import * as Txn from "../../../layers/kv/client/Txn.ts"
 import { type Format, formatOf } from "../../../layers/kv/client/TypedValues.ts"
 import * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
+import { guard, outside } from "../../../services/machine/requests/RepeatedCallback.ts"
 import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
@@ -330,8 +331,8 @@ const scheduling = <A>(
   format: Format<A, A>
 ): Pick<JobQueue<A, unknown>, "schedule" | "unschedule" | "schedules"> => ({
   schedule: (name, schedule, payload, options = {}) =>
-    Schedules.set(queue, input, { name, schedule, payload }, options),
-  unschedule: (name) => Schedules.remove(queue, name),
+    guard(Schedules.set(queue, input, { name, schedule, payload }, options)),
+  unschedule: (name) => guard(Schedules.remove(queue, name)),
   schedules: Stream.mapEffect(queue.store.scan({ prefix: queue.keys.schedules }), (entry) => {
     const stored = Schedules.read(queue.keys, entry)
     return Effect.map(decodeIfValid(format, stored.payload), (payload) => ({ ...stored, payload }))
@@ -395,24 +396,24 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
     return Effect.flatMap(Adder.toSingleJob(queue, input, payload, options), addOne)
   }
   const add: typeof addAny = (input, payload, options) =>
-    producing("send", name, Effect.suspend(() => addAny(input, payload, options)))
+    guard(producing("send", name, Effect.suspend(() => addAny(input, payload, options))))
   const working = (rules: RunRules): JobQueue<A, B>["work"] => (perform, options = {}) =>
     Effect.andThen(
       refuseIf(Arguments.optionsNotNull(options)),
-      () => Work.work(queue, { formats, input, perform, rules }, overriding<WorkOptions>(ofWorkers, options))
+      () => outside(Work.work(queue, { formats, input, perform, rules }, overriding<WorkOptions>(ofWorkers, options)))
     )
   return {
     name,
     add: (payload, options) => add(input, payload, options),
-    addMany: (jobs) => producing("send", name, Many.addMany(queue, input, jobs)),
+    addMany: (jobs) => guard(producing("send", name, Many.addMany(queue, input, jobs))),
     adding: Effect.fnUntraced(function*(payload, options) {
       return yield* Adder.adding(queue, yield* Adder.toSingleJob(queue, input, payload, options))
     }, (adding) => producing("create", name, adding)),
     ...awaiting(queue, formats.result, input, add),
     work: working(releasedRules),
     workflow: working(strictRules),
-    send: (id, name, message, options = {}) => send(queue, id, name, message, options),
-    cancel: (id) => cancel(queue, id),
+    send: (id, name, message, options = {}) => guard(send(queue, id, name, message, options)),
+    cancel: (id) => guard(cancel(queue, id)),
     ...scheduling(queue, input, formats.payload),
     get: (id) => get(queue, formats, id),
     jobs: (state) => {
@@ -425,17 +426,17 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
     remove: Effect.fnUntraced(function*(id) {
       const header = yield* changeOne(store, keys, id, "remove")
       if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
-    }),
-    retry: (id) => retry(queue, id),
-    restart: (id) => restart(queue, id),
-    retryStep: (id, step) => retryStep(queue, id, step),
-    retryFailed: retryFailed(queue),
-    removeFailed: Removal.changeFailed(queue, "remove"),
-    drain: Removal.drain(queue),
-    delete: (options) => Removal.deleteQueue(queue, options),
+    }, guard),
+    retry: (id) => guard(retry(queue, id)),
+    restart: (id) => guard(restart(queue, id)),
+    retryStep: (id, step) => guard(retryStep(queue, id, step)),
+    retryFailed: guard(retryFailed(queue)),
+    removeFailed: guard(Removal.changeFailed(queue, "remove")),
+    drain: guard(Removal.drain(queue)),
+    delete: (options) => guard(Removal.deleteQueue(queue, options)),
     counts: Lookup.counts(store, keys, Lookup.prefixes(keys, "waiting", true)),
-    pause: Effect.asVoid(store.put(keys.paused, "")),
-    resume: Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))),
+    pause: guard(Effect.asVoid(store.put(keys.paused, ""))),
+    resume: guard(Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle })))),
     events: Events.events(store, keys)
   }
 }

@@ -5,6 +5,7 @@ import * as ErrorIdentity from "../../../services/errors/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { Malformed } from "../../../services/machine/encoding/Reply.ts"
+import * as RepeatedCallback from "../../../services/machine/requests/RepeatedCallback.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import { type Failure, reasons } from "../model/Messages.ts"
 
@@ -124,11 +125,7 @@ export const nestedWrite = (): DatabaseError =>
   })
 
 export const repeatedWrite = (): DatabaseError =>
-  new DatabaseError({
-    reason: "Refused",
-    message: "not applied: this write began inside the callback of a transaction, but without its tx, "
-      + "so each run of the callback would repeat it; write with tx instead of db, or after the transaction has ended"
-  })
+  new DatabaseError({ reason: "Refused", message: RepeatedCallback.message })
 
 export const outdated = (): DatabaseError =>
   new DatabaseError({

@@ -8,6 +8,7 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import * as RepeatedCallback from "../../../services/machine/requests/RepeatedCallback.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import type { Access } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
@@ -66,9 +67,18 @@ export const inside = (enclosing: Outers, tx: Marked, kind: Outer["kind"] = "Onc
   return enclosing.concat(outer === undefined ? [] : { ...outer, kind }).filter(isOpen)
 }
 
+const isRepeating = (outer: Outer): boolean => outer.kind === "Repeated" && isOpen(outer)
+
+/** Runs an effect inside `outers`. */
+export const within = <A, E, R>(effect: Effect.Effect<A, E, R>, outers: Outers): Effect.Effect<A, E, R> =>
+  effect.pipe(
+    Effect.provideService(Enclosing, outers),
+    Effect.provideService(RepeatedCallback.IsRunning, () => outers.some(isRepeating))
+  )
+
 /** Runs the callback of a transaction. */
 export const enclose = <A, E, R>(callback: Effect.Effect<A, E, R>, outer: Outer): Effect.Effect<A, E, R> =>
-  Effect.updateService(callback, Enclosing, (enclosing) => [...enclosing.filter(isOpen), outer])
+  Effect.flatMap(Enclosing, (enclosing) => within(callback, [...enclosing.filter(isOpen), outer]))
 
 /** Two clients may reach the same cluster, or two clusters with databases of the same name. */
 const isSameDatabase = Effect.fnUntraced(function*(a: Access, b: Access) {
@@ -83,8 +93,6 @@ const outersOf = (access: Access): Effect.Effect<Outers> =>
     const all = fiber.getRef(Enclosing).concat(begun.get(fiber) ?? []).filter(isOpen)
     return all.length === 0 ? Effect.succeed(all) : Effect.filter(all, (outer) => isSameDatabase(outer.access, access))
   })
-
-const isRepeating = (outer: Outer): boolean => outer.kind === "Repeated" && isOpen(outer)
 
 /** A reserved lock, which a transaction may have before its first write, expires soon. */
 const isHolding = (outer: Outer): boolean => outer.state() === "Held"
@@ -136,10 +144,10 @@ export interface Nesting {
 }
 
 export const of = (access: Access): Effect.Effect<Nesting> =>
-  Effect.map(outersOf(access), (outers) => ({
-    isNested: outers.some((outer) => isRepeating(outer) || (outer.kind === "Once" && outer.state() !== "None")),
+  Effect.zipWith(outersOf(access), RepeatedCallback.IsRunning, (outers, isInCallback) => ({
+    isNested: isInCallback() || outers.some((outer) => outer.kind === "Once" && outer.state() !== "None"),
     untilFree: () => {
-      if (outers.some(isRepeating)) return Effect.fail(repeatedWrite())
+      if (isInCallback()) return Effect.fail(repeatedWrite())
       const holder = outers.find(isHolding)
       if (holder?.kind !== "Open") return holder && briefly(holder)
       return Effect.flatMap(nowMs, (fromMs) => whileActive(holder, fromMs, { activeMs: fromMs }))
@@ -159,11 +167,12 @@ export const guard = (access: Access, write: Write): Write => {
     yield* turn
     if (holder !== undefined) yield* whileActive(holder, fromMs, seen)
   })
-  return (...given) =>
+  const inTurn: Write = (...given) =>
     Effect.flatMap(outersOf(access), (outers) => {
-      if (outers.some(isRepeating)) return Effect.fail(repeatedWrite())
       const holder = outers.find(isHolding)
       if (holder === undefined && order.idleAfter !== undefined) return write(...given)
       return Effect.flatMap(order.run((turn) => wait(holder, turn)), () => write(...given))
     })
+  return (...given) =>
+    Effect.withFiber((fiber) => RepeatedCallback.encloses(fiber) ? Effect.fail(repeatedWrite()) : inTurn(...given))
 }

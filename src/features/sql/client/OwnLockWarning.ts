@@ -1,7 +1,8 @@
 /**
  * Warns if a write waits for the lock of an idle transaction that the same program has opened with
- * `begin`. To the user, that wait looks like a hang. `Nesting.ts` refuses the write instead if it
- * comes from inside that transaction, but can't tell that of another fiber or request.
+ * `begin`. To the user, that wait looks like a hang. `Nesting.ts` refuses a write that it sees
+ * inside the transaction. A write from another fiber may belong to an unrelated request, so it must
+ * wait for the lock, as in any database.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -191,7 +191,7 @@ export interface Database extends Statements<Reading> {
   readonly migrate: (script: string, first?: ReadonlyArray<Statement>) => Effect.Effect<void, SqlFailure>
   /**
    * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
-   * again, so it must have no other effects. A write to this database without `tx` is refused.
+   * again, so it must have no other effects. Any write without `tx` is refused.
    *
    * If `body` writes or has the lock, `tx` can see another transaction's commit just before that
    * commit is in the log and visible to other reads. The conditions of `tx.require` then see that

@@ -1,11 +1,13 @@
 /** Implements the client's `put`, `get`, `delete` and `list`, whose keys are text. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as RepeatedCallback from "../../../services/machine/requests/RepeatedCallback.ts"
 import * as KnownOptions from "../../../services/options/KnownOptions.ts"
 import type { RaftClient } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
+import { allAreas } from "../ReservedPrefixes.ts"
 import { encodeValue } from "./KeyRange.ts"
 import { range } from "./Ranges.ts"
 import { readable } from "./ReadableValue.ts"
@@ -54,9 +56,10 @@ export const make = (
   const keys = textKeys(client, store)
   return {
     put: (key, value, options) =>
-      Effect.suspend((): ReturnType<Service["put"]> => {
+      Effect.withFiber((fiber): ReturnType<Service["put"]> => {
         const problem = putProblem(key, value, options)
         if (problem !== undefined) return Effect.fail(malformed(problem))
+        if (RepeatedCallback.encloses(fiber) && !key.startsWith(allAreas)) return RepeatedCallback.refusal
         const bytes = encodeValue(value)
         const sizeProblem = Limits.valueProblem(bytes)
         if (sizeProblem !== undefined) return Effect.fail(malformed(sizeProblem))
@@ -83,6 +86,7 @@ export const make = (
       }),
     delete: Effect.fnUntraced(function*(key, condition = {}) {
       yield* refuseIf(deleteProblem(key, condition))
+      if ((yield* RepeatedCallback.IsRunning)() && !key.startsWith(allAreas)) return yield* RepeatedCallback.refusal
       const result = yield* keys.change({ _tag: "Delete", key, ...condition })
       return result._tag === "Deleted"
         ? { revision: result.revision, deleted: result.deleted }

@@ -10,6 +10,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import * as RepeatedCallback from "../../../services/machine/requests/RepeatedCallback.ts"
 import type { ProposeError, RaftClient, ReadError } from "../../../services/RaftClient.ts"
 import {
   Malformed,
@@ -21,6 +22,7 @@ import {
 } from "../../../services/StateMachine.ts"
 import type { Reading } from "../Arguments.ts"
 import { keyBytesMax } from "../model/Limits.ts"
+import { allAreas } from "../ReservedPrefixes.ts"
 import type { Failure } from "../store/Results.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import {
@@ -32,6 +34,7 @@ import {
   type StoreResult,
   type Timeline
 } from "../v2/Messages.ts"
+import type { Operation } from "../v2/Operations.ts"
 import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
 import * as Txn from "./Txn.ts"
@@ -150,9 +153,19 @@ export interface Writes<E> {
   ) => Effect.Effect<Expected<StoreResult, T>, E | StoreError | Malformed>
 }
 
+const decoder = new TextDecoder()
+
+const changesUserKey = (operation: Operation): boolean => {
+  if (operation._tag === "Txn") return [...operation.then, ...operation.else].some(changesUserKey)
+  if (operation._tag === "Get") return false
+  const key = operation._tag === "Put" ? operation.key : operation.keys.from
+  return !decoder.decode(key).startsWith(allAreas)
+}
+
 /** Sends an operation as a command. Returns its result, and the store's revision after it. */
 export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { operation, resultOf }: Txn.Operation<A>) {
   const given = yield* Effect.mapError(Effect.fromResult(operation), malformed)
+  if ((yield* RepeatedCallback.IsRunning)() && changesUserKey(given)) return yield* RepeatedCallback.refusal
   const { result, revision } = yield* store.write({ _tag: "Write", operation: given }, ["Done"])
   return { result: resultOf(result), revision }
 })

@@ -2,8 +2,10 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as SqlClient from "effect/sql/SqlClient"
+import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import * as Database from "../../../../src/features/sql/Database.ts"
 import * as SqlDriver from "../../../../src/features/sql/drivers/SqlDriver.ts"
+import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { order, type Shop, shopTest, upTo } from "../shopCluster.ts"
@@ -85,13 +87,32 @@ for (const client of ["the same", "another"]) {
 }
 
 shopTest(
-  "a transaction's callback can write to a database of the same name in another cluster",
+  "a fiber that has called begin can write to a database of the same name in another cluster",
   ({ shop }) =>
     Effect.gen(function*() {
       const { client } = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
       const other = Database.make(client, "shop")
-      yield* shop.transaction(() => other.migrate("create table copies (item)"))
+      const tx = yield* shop.begin
+      yield* Effect.andThen(other.migrate("create table copies (item)"), tx.rollback)
       assert.deepEqual(yield* other.all("select * from copies"), [])
+    }),
+  { size: 1 }
+)
+
+shopTest(
+  "a transaction's callback can't write keys or jobs without tx, but a worker that it has started can",
+  ({ cluster, shop }) =>
+    Effect.gen(function*() {
+      const store = KeyValueClient.make(cluster.client)
+      const jobs = yield* Effect.provideService(JobQueue.make({ name: "jobs" }), KeyValueClient.KeyValueClient, store)
+      const { id } = yield* jobs.add("before", { attempts: 1, keep: "1 hour" })
+      yield* shop.transaction(Effect.fnUntraced(function*() {
+        assert.include((yield* Effect.flip(store.put("key", "inside"))).message, "without its tx")
+        assert.include((yield* Effect.flip(jobs.add("inside"))).message, "without its tx")
+        yield* Effect.forkChild(jobs.work(() => store.put("key", "job")))
+        yield* jobs.result(id)
+      }))
+      assert.lengthOf((yield* store.range("key")).items, 1)
     }),
   { size: 1 }
 )

@@ -2,10 +2,10 @@
  * Tracks the transactions whose callbacks enclose the running code, across `await`s. A nested call
  * must not wait for a lock that an enclosing transaction holds.
  */
-import * as Effect from "effect/Effect"
+import type * as Effect from "effect/Effect"
 import { AsyncLocalStorage } from "node:async_hooks"
-import * as Nesting from "../../features/sql/client/Nesting.ts"
-import type { OpenTransaction } from "../../features/sql/client/Service.ts"
+import * as Nesting from "../features/sql/client/Nesting.ts"
+import type { OpenTransaction } from "../features/sql/client/Service.ts"
 
 const enclosing = new AsyncLocalStorage<ReadonlyArray<Nesting.Outer>>()
 
@@ -28,10 +28,10 @@ export const enter = (kind: Nesting.Outer["kind"]): (tx: OpenTransaction) => voi
 }
 
 /**
- * Captures the transactions that enclose the caller. Returns a function that provides them to an
- * effect, as `Nesting.Enclosing`.
+ * Captures the transactions that enclose the caller. Returns a function that runs an effect inside
+ * them.
  */
 export const capture = (): <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E> => {
   const outers = enclosing.getStore()
-  return (effect) => outers === undefined ? effect : Effect.provideService(effect, Nesting.Enclosing, outers)
+  return (effect) => outers === undefined ? effect : Nesting.within(effect, outers)
 }
