@@ -6,6 +6,9 @@
  * Only the order of microtasks tells them apart. `await` and `Promise.race` call the step's `then`
  * in the first microtask after the call. A handler that returns without pausing is seen to end
  * right after that. A handler that awaits a race resumes in the second microtask at the earliest.
+ *
+ * A function whose first call is a wait is left out. It may be a reminder or a listener that the
+ * handler has started before an early return, and would then send the reminder or hold the job.
  */
 import type { StepPromise } from "./StepPromise.ts"
 
@@ -26,7 +29,7 @@ export class DetachedCalls {
   }
 
   /** Notes a new call. Returns a listener for `then` on its promise, or on a derived one. */
-  begin(): (promise: StepPromise<unknown>) => void {
+  begin(kind: "step" | "wait"): (promise: StepPromise<unknown>) => void {
     const awaited: Array<StepPromise<unknown>> = []
     let round = 0
     // Promises count the rounds, because a test's fake timers may replace `queueMicrotask`.
@@ -37,6 +40,7 @@ export class DetachedCalls {
     return (promise) => {
       if (round !== 1) return
       if (this.#reacting > 0) return this.#follow(promise)
+      if (kind === "wait") return
       awaited.push(promise)
       this.#recent.add(promise)
     }

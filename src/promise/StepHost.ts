@@ -203,7 +203,7 @@ export class StepHost implements Host {
     const caller = currentPart()
     const fork = Effect.runForkWith(context)
     const call = { isSettled: false }
-    const noteThen = caller?.within === undefined ? this.#detached.begin() : undefined
+    const noteThen = caller?.within === undefined ? this.#detached.begin(kind) : undefined
     const result = new StepPromise<A>((succeed, fail) => {
       const reject = (error: unknown): void => {
         call.isSettled = true

@@ -63,6 +63,22 @@ describe("an unfinished step", () => {
     assert.deepStrictEqual(seen, [])
   })
 
+  it("doesn't begin if it is behind a wait, and the handler returns early", async () => {
+    const { advance, jobs, seen } = await start()
+    void jobs.workflow(async (isPaid, job) => {
+      const remind = async () => {
+        await job.sleep("grace", "10 seconds")
+        await job.step("remind", () => seen.push("remind"))
+      }
+      void remind()
+      const answer = Promise.race([job.waitFor("paid"), job.waitFor("cancelled")])
+      return isPaid ? "paid" : await answer
+    })
+    const { id } = await jobs.add(true, { keep: "1 hour" })
+    await advance("20 seconds")
+    assert.deepStrictEqual([(await jobs.get(id))?.state, seen], ["completed", []])
+  })
+
   it.each(["has lost a race", "was skipped after the error of another"])(
     "doesn't hold its job if it %s",
     async (how) => {
