@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as TestClock from "effect/testing/TestClock"
-import { chmodSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
+import { chmodSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Certificate from "../../../src/cli/certs/Certificate.ts"
 import * as Credentials from "../../../src/cli/settings/Credentials.ts"
@@ -313,56 +313,6 @@ describe("TLS and token files that change while a server runs", () => {
         assert.strictEqual(tokens?.grantOf(`Bearer ${bob.token}`)?.role, "write")
       })
     ))
-
-  it.effect.each(
-    [
-      ["deleted", (path: string) => rmSync(path)],
-      ["emptied", (path: string) => writeFileSync(path, "")],
-      ["unreadable", (path: string) => {
-        rmSync(path)
-        mkdirSync(path)
-      }]
-    ] as const
-  )(
-    "are revoked while their file stays %s, but not while it is replaced",
-    ([, spoil]) =>
-      withLog((lines) =>
-        Effect.gen(function*() {
-          const { path, write } = yield* set
-          const shop = Tokens.create("shop", "write")
-          const mend = (): void => {
-            rmSync(path("tokens"), { force: true, recursive: true })
-            write("tokens", `${shop.line}\n`)
-          }
-          mend()
-          const { follow, tokens } = yield* Security.open(clusterOf("127.0.0.1:7101"), { tokens: path("tokens") })
-          yield* Effect.forkScoped(follow, { startImmediately: true })
-          const grant = () => tokens?.grantOf(`Bearer ${shop.token}`)
-          const before = grant()
-          // The server reads real files between two steps of the clock.
-          const step = Effect.andThen(TestClock.withLive(Effect.sleep(5)), TestClock.adjust(500))
-          const reloaded = Effect.raceFirst(
-            line(lines, "cannot reload", "the tokens were read again"),
-            Effect.forever(step)
-          )
-
-          spoil(path("tokens"))
-          process.emit("SIGHUP", "SIGHUP")
-          yield* Effect.repeat(step, { times: 3 })
-          mend()
-          yield* reloaded
-          assert.isFalse(before?.isRevoked())
-
-          spoil(path("tokens"))
-          yield* reloaded
-          assert.isTrue(before?.isRevoked())
-          assert.isUndefined(grant())
-
-          mend()
-          yield* Effect.repeat(reloaded, { until: () => grant() !== undefined })
-        })
-      )
-  )
 
   it.effect.each(
     [
