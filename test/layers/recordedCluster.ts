@@ -58,6 +58,7 @@ export const options = {
   nodeId: "n1",
   urls: new Map([["n1", "http://127.0.0.1:1"]]),
   skippedIndices: Restore.skippedIndicesDefault,
+  restoredAtMs: 0,
   segmentBytes: 1 << 14,
   levelMin: firstLevel.timelines
 }

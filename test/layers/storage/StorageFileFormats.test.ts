@@ -132,6 +132,7 @@ describe("a log that has raised the feature level", () => {
               nodeId: "n1",
               urls,
               skippedIndices: 1000,
+              restoredAtMs: 0,
               segmentBytes: Golden.segmentBytes
             })
         )

@@ -69,6 +69,7 @@ describe("a directory with sessions and leases of limited tokens", () => {
         nodeId: "n1",
         urls: new Map([["n1", "http://127.0.0.1:1"]]),
         skippedIndices: Restore.skippedIndicesDefault,
+        restoredAtMs: 0,
         segmentBytes: 1 << 14
       })
       assert.deepStrictEqual(yield* ownersIn(yield* open(directory)), [undefined, "shop"])

@@ -91,12 +91,10 @@ export interface Options extends Pick<StorageFile.Options, "segmentBytes"> {
    */
   readonly skippedIndices: number
   /**
-   * The time of the restore, in milliseconds since 1970. It must be the same on all servers.
-   *
-   * With it, the log begins no lower than an index that is computed from this time
-   * (`Succession.indexAt`). Without it, only `skippedIndices` counts.
+   * The time of the restore, in milliseconds since 1970. It must be the same on all servers. The
+   * log begins no lower than an index that is computed from this time (`Succession.indexAt`).
    */
-  readonly restoredAtMs?: number | undefined
+  readonly restoredAtMs: number
   /**
    * The lowest feature level with which the cluster begins. All its servers must support it. A
    * backup of level 0 keeps its level, because it has no leases.
@@ -169,8 +167,7 @@ export const planBeginning = (
   { levelMin = 0, restoredAtMs, skippedIndices, urls }: Omit<Options, "directory" | "nodeId" | "segmentBytes">
 ): Beginning => {
   const { index, term } = log?.last ?? snapshot.last
-  const present = restoredAtMs === undefined ? 0 : Succession.indexAt(restoredAtMs)
-  const last = { term, index: Math.max(index + skippedIndices, present) }
+  const last = { term, index: Math.max(index + skippedIndices, Succession.indexAt(restoredAtMs)) }
   const configuration = Configuration.ofVoters([...urls.keys()].toSorted(), urls)
   const level = ReplayContent.levelAtLeast(snapshot.level, levelMin, last.index)
   const base = snapshot.last.index
@@ -196,7 +193,7 @@ export const deriveClusterId = (
   // source's last index.
   const what = ["restored", head.clusterId, last.term, last.index, servers, (log ?? snapshot).last.index, folder]
   const hash = createHash("sha256").update(JSON.stringify(what)).digest("hex").slice(0, 16)
-  return restoredAtMs === undefined ? hash : RestoredId.make(restoredAtMs, hash)
+  return RestoredId.make(restoredAtMs, hash)
 }
 
 /**

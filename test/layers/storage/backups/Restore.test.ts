@@ -30,7 +30,15 @@ const restore = (path: string, directory: string, given: Partial<Restore.Options
     Effect.flatMap(
       BackupFile.open(path),
       (backup) =>
-        Restore.restore(backup, { directory, nodeId: "n1", urls, skippedIndices: 1000, segmentBytes, ...given })
+        Restore.restore(backup, {
+          directory,
+          nodeId: "n1",
+          urls,
+          skippedIndices: 1000,
+          restoredAtMs: 0,
+          segmentBytes,
+          ...given
+        })
     )
   )
 
@@ -107,7 +115,7 @@ describe("restored servers", () => {
         for (const nodeId of urls.keys()) yield* restore(path, Path.join(root, nodeId), { nodeId })
         const [one, ...others] = yield* Effect.forEach(urls.keys(), (id) => started(Path.join(root, id), id))
         if (one === undefined) return assert.fail("no server")
-        const expected = { prev: { term: 3, index: 1040 }, entries: [], damage: undefined }
+        const expected = { prev: { term: 3, index: 5_000_000_000 }, entries: [], damage: undefined }
         assert.deepInclude(one, { ...expected, summary: { keys: 3, revision: 3, sessions: 1 } })
         assert.deepStrictEqual(one.configuration, Configuration.ofVoters([...urls.keys()], urls))
         assert.isAbove(one.hardState.term, termAt(Date.UTC(2026, 5, 1)), "a term of the lost cluster is reused")
@@ -116,14 +124,14 @@ describe("restored servers", () => {
         }
         const later = yield* saved(root, { ...Backups.some, last: { term: 3, index: 41 } })
         yield* restore(later, Path.join(root, "later"))
-        yield* restore(path, Path.join(root, "again"), { skippedIndices: 2000 })
+        yield* restore(path, Path.join(root, "again"), { skippedIndices: 6e9 })
         const ids = yield* Effect.forEach(["later", "again"], (name) => started(Path.join(root, name)))
         assert.strictEqual(new Set([one, ...ids].map(({ clusterId }) => clusterId)).size, 3)
       }),
     { tags: "slow" }
   )
 
-  it.live("have higher numbers than all clusters that were restored before, if they know the time", () =>
+  it.live("have higher numbers than all clusters that were restored before", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory
       const path = yield* saved(root)

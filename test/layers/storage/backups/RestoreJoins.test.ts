@@ -37,7 +37,14 @@ const restore = Effect.fnUntraced(function*(root: string, voters: ReadonlyArray<
   const file = join(root, "titan.snapshot")
   writeFileSync(file, yield* Backups.bytesOf(Backups.some))
   const urls = new Map(voters.map((id) => [id, `http://${id}`]))
-  const options = { directory: join(root, "n1"), nodeId: "n1", urls, skippedIndices: 1e9, segmentBytes }
+  const options = {
+    directory: join(root, "n1"),
+    nodeId: "n1",
+    urls,
+    skippedIndices: 1e9,
+    restoredAtMs: 0,
+    segmentBytes
+  }
   return (yield* Restore.restore(yield* BackupFile.open(file), options)).identity.clusterId
 }, Effect.scoped)
 

@@ -139,6 +139,7 @@ describe("after a restore, and after a recovery", () => {
           nodeId: "n1",
           urls: new Map([["n1", "http://127.0.0.1:1"]]),
           skippedIndices: Restore.skippedIndicesDefault,
+          restoredAtMs: 0,
           segmentBytes: 1 << 14
         })
         ids.push(yield* check(restored, second, "second"))
