@@ -88,7 +88,7 @@ export const make = Effect.fnUntraced(
     const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
     const directoryOf = (i: number) => join(root, `n${i + 1}`)
     // Without a tail of the log, a server that has missed a snapshot must receive it.
-    const launch = (i: number, version: Version) =>
+    const launch = (i: number, version: Version, ...more: ReadonlyArray<string>) =>
       Titan.start([
         "serve",
         "--id",
@@ -98,7 +98,8 @@ export const make = Effect.fnUntraced(
         "--log-tail-entries",
         "0",
         ...peers,
-        ...flags
+        ...flags,
+        ...more
       ], { ...processOf(version), node: version.level >= firstOnNode26 ? process.execPath : Tools.pathOf("Node 24") })
     const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
     const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
@@ -107,8 +108,8 @@ export const make = Effect.fnUntraced(
         server.process.kill(signal)
         return server.ended
       })
-    const start = Effect.fnUntraced(function*(i: number, version: Version) {
-      const server = yield* launch(i, version)
+    const start = Effect.fnUntraced(function*(i: number, version: Version, ...more: ReadonlyArray<string>) {
+      const server = yield* launch(i, version, ...more)
       servers[i] = server
       yield* server.printed(isReady)
       return server

@@ -105,43 +105,45 @@ describe("real servers", () => {
     }).pipe(Effect.scoped, Effect.provide(Logger.layer([]))))
 
   it.live("agree with different settings, and after a compaction, a restore and a recovery", () =>
-    withCluster(
-      Effect.fnUntraced(
-        function*({ leader, nodes, urls }) {
-          const { dataDir, url } = yield* leader
-          const store = KeyValueClient.make(yield* RaftClient)
-          const lease = yield* store.leases.grant({ ttl: "1 hour" })
-          for (let i = 0; i < 40; i++) yield* store.put(`key${i % 7}`, "x".repeat(5000), i % 2 === 0 ? { lease } : {})
-          yield* store.compact()
-          yield* titan("queue", "add", "mail", "{}", "--endpoint", url)
-          yield* assertAgreed(urls)
+    // A recovery that follows a restore is ahead of the clock, so it needs an archive.
+    Effect.flatMap(temporaryDirectory, (archive) =>
+      withCluster(
+        Effect.fnUntraced(
+          function*({ leader, nodes, urls }) {
+            const { dataDir, url } = yield* leader
+            const store = KeyValueClient.make(yield* RaftClient)
+            const lease = yield* store.leases.grant({ ttl: "1 hour" })
+            for (let i = 0; i < 40; i++) yield* store.put(`key${i % 7}`, "x".repeat(5000), i % 2 === 0 ? { lease } : {})
+            yield* store.compact()
+            yield* titan("queue", "add", "mail", "{}", "--endpoint", url)
+            yield* assertAgreed(urls)
 
-          const file = `${dataDir}.backup`
-          yield* titan("snapshot", "save", file, "--endpoint", url)
-          const peers = nodes.flatMap((node) => ["--peer", `${node.id}=${node.url}`])
-          const restore = ["snapshot", "restore", file, "--restored-at", new Date().toISOString(), ...peers]
-          for (const node of nodes) {
-            yield* node.stop("SIGKILL")
-            rmSync(node.dataDir, { recursive: true })
-            yield* titan(...restore, "--id", node.id, "--data-dir", node.dataDir)
-          }
-          for (const node of nodes) yield* node.start
-          yield* assertAgreed(urls)
+            const file = `${dataDir}.backup`
+            yield* titan("snapshot", "save", file, "--endpoint", url)
+            const peers = nodes.flatMap((node) => ["--peer", `${node.id}=${node.url}`])
+            const restore = ["snapshot", "restore", file, "--restored-at", new Date().toISOString(), ...peers]
+            for (const node of nodes) {
+              yield* node.stop("SIGKILL")
+              rmSync(node.dataDir, { recursive: true })
+              yield* titan(...restore, "--id", node.id, "--data-dir", node.dataDir)
+            }
+            for (const node of nodes) yield* node.start
+            yield* assertAgreed(urls)
 
-          yield* titan("put", "late", "value", "--endpoint", url)
-          const left = yield* leader
-          for (const node of nodes) yield* node.stop("SIGKILL")
-          yield* titan("recover", "--data-dir", left.dataDir, "--as-single-node", "--yes")
-          yield* left.start
-          yield* until(statusOf(left.url), ({ notReady }) => !notReady)
-          const place = `127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-          yield* Layer.build(Server.layer({ id: "n4", listen: place, join: [left.url], directory: `${dataDir}-new` }))
-          yield* assertAgreed([left.url, `http://${place}`])
-        },
-        Effect.scoped,
-        Effect.provide(Logger.layer([]))
-      ),
-      ["--compare-interval-ms", "200"],
-      () => ({ envOf: (id) => id === "n2" ? { TITAN_SNAPSHOT_ENTRIES: "10", TITAN_HISTORY_BYTES_MAX: "65536" } : {} })
-    ))
+            yield* titan("put", "late", "value", "--endpoint", url)
+            const left = yield* leader
+            for (const node of nodes) yield* node.stop("SIGKILL")
+            yield* titan("recover", "--data-dir", left.dataDir, "--as-single-node", "--yes")
+            yield* left.start
+            yield* until(statusOf(left.url), ({ notReady }) => !notReady)
+            const place = `127.0.0.1:${yield* LocalCluster.freePorts(1)}`
+            yield* Layer.build(Server.layer({ id: "n4", listen: place, join: [left.url], directory: `${dataDir}-new` }))
+            yield* assertAgreed([left.url, `http://${place}`])
+          },
+          Effect.scoped,
+          Effect.provide(Logger.layer([]))
+        ),
+        ["--compare-interval-ms", "200", "--archive", archive],
+        () => ({ envOf: (id) => id === "n2" ? { TITAN_SNAPSHOT_ENTRIES: "10", TITAN_HISTORY_BYTES_MAX: "65536" } : {} })
+      )))
 })

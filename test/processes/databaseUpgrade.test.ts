@@ -141,6 +141,8 @@ describeWith(["the git history", "Node 24"], "a database of the release of level
     Effect.gen(function*() {
       const { check, cluster, endpoints, reachPages, shop } = yield* start()
       const folder = yield* temporaryDirectory
+      // The second restore and the recovery are ahead of the clock, so they need an archive.
+      const archive = ["--archive", join(folder, "archive")]
       const restore = Effect.fnUntraced(function*(name: string, version: Version) {
         const backup = join(folder, name)
         const saved = yield* Titan.run(["snapshot", "save", backup, ...endpoints], { program: programOf(version) })
@@ -153,7 +155,7 @@ describeWith(["the git history", "Node 24"], "a database of the release of level
           const own = ["--id", `n${i + 1}`, "--data-dir", directory, ...cluster.peers]
           yield* VersionedCluster.titan("snapshot", "restore", backup, ...time, ...own)
         }
-        yield* Effect.forEach(all, (i) => cluster.start(i, current), { concurrency: 3 })
+        yield* Effect.forEach(all, (i) => cluster.start(i, current, ...archive), { concurrency: 3 })
         yield* Effect.all([reachPages, shop.order(shop.old), shop.order(shop.current), check])
       })
       yield* restore("statements", withStatements)
@@ -161,7 +163,11 @@ describeWith(["the git history", "Node 24"], "a database of the release of level
       const left = yield* cluster.leader
       yield* Effect.forEach(all, (i) => cluster.stop(i, "SIGKILL"))
       yield* VersionedCluster.titan("recover", "--data-dir", cluster.directoryOf(left), "--as-single-node", "--yes")
-      yield* Effect.all([cluster.start(left, current), shop.order(shop.old), shop.check([cluster.directoryOf(left)])])
+      yield* Effect.all([
+        cluster.start(left, current, ...archive),
+        shop.order(shop.old),
+        shop.check([cluster.directoryOf(left)])
+      ])
       assert.lengthOf(shop.acknowledged, 6)
     }).pipe(Effect.scoped), timeout)
 })

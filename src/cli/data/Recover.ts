@@ -205,7 +205,7 @@ const recover = Effect.fnUntraced(function*(flags: Flags) {
   if (!flags.json) yield* Console.error(`${describePlan(found)}\n`)
   const now = yield* LostQuorum.recover(found, { aboveIndex, skippedIndices })
   yield* print(flags, toJson(found, verdict, true, now.identity.clusterId), describeResult(found, now))
-  yield* AheadOfClock.warn(now.movesTo, yield* Clock.currentTimeMillis)
+  yield* AheadOfClock.advise(now.movesTo)
 }, Effect.scoped)
 
 export const command = Command.make(

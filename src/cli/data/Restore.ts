@@ -33,7 +33,6 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as AheadOfClock from "./AheadOfClock.ts"
 import * as ArchivedMachines from "./ArchivedMachines.ts"
 import * as BackupSource from "./BackupSource.ts"
-import * as LaterBackups from "./LaterBackups.ts"
 import * as Moment from "./Moment.ts"
 import * as NewNumbers from "./NewNumbers.ts"
 import { advisedArchive, archiveOf, warnOfForks, withAllHistories } from "./OtherHistories.ts"
@@ -109,7 +108,6 @@ const commandFor = (
   ].join(" ")
 
 interface Target extends Omit<RestoreFiles.Options, "levelMin" | "skippedIndices"> {
-  readonly restoredAtMs: number
   readonly skipRevisions: Option.Option<number>
   readonly aboveRevision: Option.Option<number>
 }
@@ -131,26 +129,6 @@ const chooseSkip = (
     ? Effect.fail(usageError(Succession.describeWrongTime(source, restoredAtMs)))
     : Effect.succeed(Math.max(forSource ?? 0, toPass, UsedRevisions.toSkip(used, source.last.index, restoredAtMs)))
 }
-
-/**
- * Returns the number of revisions to skip after a backup file, which also passes the later backups
- * beside it. Several servers may see different folders, so their operator must give the number.
- */
-const chooseSkipOfFile = Effect.fnUntraced(function*(
-  backup: RestoreFiles.Source,
-  file: string,
-  target: Target
-): Effect.fn.Return<number, CommandFailed> {
-  const skipped = yield* chooseSkip(backup, target, [])
-  const last = backup.snapshot.last.index
-  const later = yield* LaterBackups.findAhead(file, last, target.restoredAtMs)
-  if (later === undefined || last + skipped >= later.index) return skipped
-  if (target.urls.size === 1) return later.index - last
-  return yield* usageError(
-    `${later.path} is a backup of a cluster that was just restored or recovered, so fencing tokens could go back. ` +
-      `Restore every server with --restored-at ${timeText(target.restoredAtMs)} --skip-revisions ${later.index - last}`
-  )
-})
 
 const create = Effect.fnUntraced(function*(
   source: RestoreFiles.Source,
@@ -194,7 +172,7 @@ const fromFile = Effect.fnUntraced(function*({ directory, file }: Flags, target:
   const hasOwnMachines = summary.machines?.some((machine) => databaseOf(machine) === undefined) === true
   const what = hasStore && !hasOwnMachines ? `${summary.keys} keys` : "state"
   return {
-    ...yield* create(backup, target, hasStore, yield* chooseSkipOfFile(backup, file, target)),
+    ...yield* create(backup, target, hasStore, yield* chooseSkip(backup, target, [])),
     hasStore,
     machines: summary.machines ?? [],
     state: `${what} that cluster ${backup.head.clusterId} had at index ${backup.snapshot.last.index}`,
@@ -213,8 +191,8 @@ const usedRevisions = (location: string): Effect.Effect<ReadonlyArray<UsedRevisi
   Effect.catch(BackupSource.withArchive(location, UsedRevisions.list), ({ message }) =>
     Effect.as(
       StandardError.warn(
-        `could not list all histories of ${location}: ${message}. If a replaced cluster had higher revisions than ` +
-          "the new one, fencing tokens go back. Restore again with its latest revision as --above-revision then"
+        `could not list all histories of ${location}: ${message}. The servers compare their revisions with ` +
+          "their archive at their first start, and wait until they can list it"
       ),
       []
     ))
@@ -330,7 +308,7 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
       `this --at means another time on each run, so restore the other servers from ${restored.source.arguments}`
     )
   }
-  yield* AheadOfClock.warn(index, restoredAtMs)
+  yield* AheadOfClock.advise(index)
 })
 
 export const command = Command.make(

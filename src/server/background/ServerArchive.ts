@@ -86,9 +86,9 @@ export const parse = Effect.fnUntraced(function*(
   return yield* invalid(`${name("archiveKeep")} ${archiveKeep}: expected a duration of at least 1h, such as 12h or 30d`)
 })
 
-/** Returns the storage. After a restore or a recovery, it compares revisions with `archive`. */
+/** Returns the storage. After a restore or a recovery, it checks the cluster's first revision. */
 const checkedAgainst = Effect.fnUntraced(function*(
-  archive: Archive["Service"]
+  archive: Archive["Service"] | undefined
 ): Effect.fn.Return<Storage["Service"], never, Storage> {
   const storage = yield* Storage
   if (!RestoredId.hasPresentFormat(storage.identity.clusterId)) return storage
@@ -111,7 +111,8 @@ export const layer = <E, R>(
     Scope.Scope
   > {
     if (options === undefined) {
-      return Layer.provideMerge(Layer.succeed(ServerArchive, { status: () => undefined }), node)
+      const unarchived = Layer.provide(node, Layer.effect(Storage, checkedAgainst(undefined)))
+      return Layer.provideMerge(Layer.succeed(ServerArchive, { status: () => undefined }), unarchived)
     }
     const Archiver = yield* Effect.promise(() => import("../../features/archive/uploading/Archiver.ts"))
     const context = yield* Effect.mapError(

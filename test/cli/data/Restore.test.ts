@@ -80,29 +80,6 @@ describe("a backup of a cluster that was just restored", () => {
       const { stdout } = yield* restore("a", -10 * hourMs, "--above-revision", `${began + 500}`, "--json")
       assert.strictEqual(JSON.parse(stdout).index, began + 1_000_000_500)
     })))
-
-  it.live("raises the restore of an older backup beside it above its own restore", () =>
-    Effect.scoped(Effect.gen(function*() {
-      const { beganMs, directory, restore } = yield* prepare(hourMs)
-      const replaced: number = JSON.parse((yield* restore("a", 1000, "--json")).stdout).index
-      const older = join(directory, "night.backup")
-      writeFileSync(older, yield* Backups.bytesOf(Backups.some))
-      writeFileSync(join(directory, "damaged.snapshot"), "no backup")
-      const restoreOlder = (name: string, ...flags: ReadonlyArray<string>) => {
-        const place = ["--id", "n1", "--data-dir", join(directory, name), "--peer", "n1=http://127.0.0.1:7101"]
-        return Titan.runHere(["snapshot", "restore", older, ...place, "--json", ...flags])
-      }
-      const time = ["--restored-at", RestoredId.timeText(beganMs + 2000)]
-      const alone: number = JSON.parse((yield* restoreOlder("b", ...time)).stdout).index
-      assert.isAbove(alone, replaced)
-
-      // Other servers may see another folder, so all must get the number from the operator.
-      const second = ["--peer", "n2=http://127.0.0.1:7102"]
-      const { code, stderr } = yield* restoreOlder("c", ...time, ...second)
-      assert.strictEqual(code, 2)
-      const advice = /--restored-at \S+ --skip-revisions \d+/.exec(stderr)?.[0].split(" ") ?? []
-      assert.strictEqual(JSON.parse((yield* restoreOlder("c", ...advice, ...second)).stdout).index, alone)
-    })))
 })
 
 describe("servers that were restored with different times", () => {

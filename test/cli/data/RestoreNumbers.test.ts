@@ -144,6 +144,7 @@ describe("a return to the data of the first cluster, after two restores in a row
       await site.restore("of-first/titan.snapshot", "second")
       await live("second")
       await site.restore("of-second/titan.snapshot", "third")
+      assert.match(await failure(site.start("third")), /ahead of this machine's clock.* Give all servers archive/)
       const highest = await live("third")
 
       await site.restore("of-first/titan.snapshot", "too-low")

@@ -28,9 +28,8 @@
  * Suppose that cluster C replaced B, and began ahead of the clock. Until the clock has caught up
  * with C, restoring a source from before B gives lower indices than C has used. Such a source knows
  * nothing of C, and no rule of the clock alone can help: two restores of one source may be a minute
- * apart, with a whole gap between them. So Titan looks for traces of C in the archive
- * (`UsedRevisions.ts`), and for B's backup beside the source (`LaterBackups.ts`). Without either,
- * only the operator knows about C, and can pass its latest revision.
+ * apart, with a whole gap between them. So C starts only with an archive, in which later clusters
+ * find its indices (`FirstStart.ts`, `UsedRevisions.ts`).
  */
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
 import { firstIndexAt, indicesPerMs, indicesPerTerm, lostIndicesMax, termAt } from "../../../domain/Numbering.ts"
@@ -118,6 +117,12 @@ export const describeWrongTime = ({ clusterId }: Source, timeMs: number): string
     termAt(timeMs) > 0 ? `before the beginning of cluster ${clusterId}` : "not between 2026 and 2060"
   }, so fencing tokens could go back or repeat. Correct the time, or pass --above-revision with the latest revision ` +
   "of the cluster that you replace"
+
+/**
+ * The time given for a restore may be this far in the future, because it may come from another
+ * machine, whose clock differs a little.
+ */
+export const skewMsMax = 60_000
 
 /**
  * Returns the time at which the clock's index reaches `index`, or `undefined` if it already has at

@@ -30,9 +30,31 @@ const restored = Effect.fnUntraced(function*(restoredAtMs: number) {
   }).pipe(Effect.provide(StorageFile.layer({ directory, clusterId, nodeId: "n1" })))
 })
 
-const start = (storage: Storage["Service"], recovered: Recovered, archive: Archive["Service"]) =>
+const start = (storage: Storage["Service"], recovered: Recovered, archive?: Archive["Service"]) =>
   FirstStart.checking({ ...storage, recover: () => Effect.succeed(recovered) }, archive, "--archive")
     .recover(Configuration.unknown)
+
+describe("a restored server that is ahead of the clock", () => {
+  it.effect("starts only with an archive, until the clock has caught up", () =>
+    Effect.gen(function*() {
+      const { recovered, storage } = yield* restored(nowMs + 3_600_000)
+      const { message } = yield* Effect.flip(start(storage, recovered))
+      assert.match(message, /ahead of this machine's clock until 2027-01-01T01:00:00Z.* Give all servers --archive/)
+      yield* start(storage, recovered, ArchiveMemory.make())
+      yield* TestClock.adjust("1 hour")
+      yield* start(storage, recovered)
+    }))
+
+  it.effect("waits for the clock if that is only seconds behind", () =>
+    Effect.gen(function*() {
+      const { recovered, storage } = yield* restored(nowMs + 30_000)
+      const starting = yield* Effect.forkChild(start(storage, recovered))
+      yield* TestClock.adjust("29 seconds")
+      assert.isUndefined(starting.pollUnsafe())
+      yield* TestClock.adjust("1 second")
+      yield* Fiber.join(starting)
+    }))
+})
 
 describe("a restored server whose archive doesn't answer", () => {
   it.effect("waits at its first start, says how to go on, and starts once the archive answers", () =>
