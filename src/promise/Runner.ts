@@ -398,9 +398,10 @@ const untilSettled =
     Effect.withFiber(({ cache: { span } }) => {
       const result = Promise.resolve().then(() => OpenTelemetry.activating(span, work))
       const ended = Effect.promise(() => result.then(() => {}, () => {}))
+      // Without `blockedOn`, a workflow would take its own handler for a request, and never leave.
       const settled = Effect.callback<A, unknown>((resume) => {
         result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
-      })
+      }, { blockedOn: result })
       const abort = Effect.flatMap(ending, (how) => {
         if ("afterwards" in how) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, how.afterwards)))
         controller.abort(how.reason)

@@ -4,6 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -17,7 +18,6 @@ import * as JobQueue from "../../src/features/queue/JobQueue.ts"
 import { KeyValueClient } from "../../src/layers/kv/KeyValueClient.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
-import { unwatched } from "../../src/services/time/WatchedClock.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { shop } from "./shop.ts"
 
@@ -49,7 +49,7 @@ describe("checkService finds bugs", { tags: "slow" }, () => {
       const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
       yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
       const jobs = JobQueue.make({ name: "jobs", payload: Schema.Int })
-      const ask = Effect.timeoutOption(unwatched(Effect.sleep("90 seconds")), "2 minutes")
+      const ask = Effect.timeoutOption(Deferred.await(Deferred.makeUnsafe<void>()), "2 minutes")
       const work = Effect.flatMap(
         jobs,
         (queue) => queue.workflow((_, job) => Effect.all([ask, job.waitFor("paid")], { concurrency: 2 }))

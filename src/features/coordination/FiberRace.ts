@@ -1,6 +1,8 @@
 /**
  * Races an effect against a fiber that is already running. `Effect.raceFirst` would start an extra
  * fiber just to wait for the running one, and would have to interrupt the extra fiber afterwards.
+ *
+ * The waits set `blockedOn`, so that a workflow doesn't take them for requests (`Requests.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -27,7 +29,7 @@ export const awaitUnless = <E>(
       resume(Effect.void)
     })
     return Effect.sync(stopObserving)
-  })
+  }, { blockedOn: fiber })
 }
 
 /**
@@ -55,5 +57,5 @@ export const raceFiber = <A, E, R, X, XE, B, E2>(
         resume(replacement ?? exit)
       })
       return Fiber.interrupt(running)
-    })
+    }, { blockedOn: rival })
   )

@@ -13,7 +13,7 @@ export class Trigger<A, E = never> {
 
   /** Waits for the event. */
   readonly await: Effect.Effect<A, E> = Object.assign(
-    Effect.callback<A, E>((resume) => Effect.sync(this.addObserver(resume))),
+    Effect.callback<A, E>((resume) => Effect.sync(this.addObserver(resume)), { blockedOn: this }),
     { [source]: this }
   )
 

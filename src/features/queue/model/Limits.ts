@@ -119,7 +119,7 @@ export const reportsMax = 16
 /**
  * A job that waits normally leaves its worker. If its handler has an open request outside of steps,
  * which may have a timeout or race against a wait, the job stays for up to this time
- * (`Requests.ts`). A request that waits for a promise has no such limit.
+ * (`Requests.ts`). A request that waits for I/O or a promise has no such limit.
  */
 export const requestStayMs = 60_000
 /**

@@ -28,18 +28,12 @@ interface Tracked {
   readonly parent: AnyFiber | undefined
 }
 
-const sourceOf = (operation: object): string | undefined =>
-  Object.values(operation).find(Predicate.isFunction)?.toString()
-
 /**
- * Identifies the operations that wait for a promise. Effect gives all waiting operations one type,
- * so only the source of their callback tells them apart.
+ * Returns true if an operation waits for something outside of the program, such as I/O or a
+ * promise. Effect names the target of all other waits, such as a fiber or a `Semaphore`.
  */
-const promiseSources: ReadonlySet<string | undefined> = new Set(
-  [Effect.promise(() => Promise.resolve()), Effect.tryPromise(() => Promise.resolve())].flatMap((one) =>
-    sourceOf(one) ?? []
-  )
-)
+const isExternal = (operation: object | undefined): boolean =>
+  Predicate.hasProperty(operation, "blockedOn") && operation.blockedOn === undefined
 
 type Watching = Tracer.Tracer & { readonly unwatched?: Tracer.Tracer }
 
@@ -89,14 +83,11 @@ export class Requests {
   }
 
   /**
-   * True if a request waits for a promise, as `fetch` does. No call of the job can end that wait,
-   * so it is certainly outside work. Any other wait may be a join or a `Semaphore`, which lasts as
-   * long as a call.
+   * True if a request waits for I/O or a promise. No call of the job can end that wait. Any other
+   * wait may be a join or a `Semaphore`, which lasts as long as a call.
    */
-  get awaitsPromise(): boolean {
-    return [...this.#fibers].some(([fiber, { operation }]) =>
-      operation !== undefined && this.#isRequest(fiber) && promiseSources.has(sourceOf(operation))
-    )
+  get hasExternalWait(): boolean {
+    return [...this.#fibers].some(([fiber, { operation }]) => this.#isRequest(fiber) && isExternal(operation))
   }
 
   #isRequest(fiber: AnyFiber): boolean {

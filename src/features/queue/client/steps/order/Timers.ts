@@ -213,7 +213,7 @@ export class Timers {
   awaitsRequest(timer: Timer, limitAtMs: number): boolean {
     const { ms, sinceMs } = timer
     if (this.dueMs(timer) > sinceMs + overlapMs || this.#clock.elapsedMs >= sinceMs + ms) return false
-    return this.requests.awaitsPromise ||
+    return this.requests.hasExternalWait ||
       this.#clock.elapsedMs < Math.min(sinceMs + requestStayMs, (sinceMs + limitAtMs) / 2, this.requests.untilMs)
   }
 
@@ -269,7 +269,7 @@ export class Timers {
     // Stay while a request is open, because leaving would interrupt it. A pending timer may be that
     // request's timeout, and would then run out while the job is away. Likewise, a request that
     // races against a wait would always lose.
-    if (this.requests.awaitsPromise) return true
+    if (this.requests.hasExternalWait) return true
     // Other waiting may never end, so it gets a limited time.
     const hasRival = this.size > 0 || this.requests.hasForkedRequest
     if (hasRival && this.#clock.elapsedMs < Math.min(this.requests.untilMs, halfMs)) return true

@@ -1,5 +1,6 @@
 /** A workflow that leaves its worker warns of the requests that it interrupts. */
 import { assert, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
@@ -23,11 +24,16 @@ const startWarning = Effect.fnUntraced(function*(handler: Parameters<typeof star
 })
 
 it.effect.each([[40_000, "Some", false], [90_000, "None", true]] as const)(
-  "a request of %i ms beside two waits gets its answer, or a warning",
+  "a request of %i ms that waits for a Deferred beside two waits gets its answer, or a warning",
   ([ms, result, warns]) =>
     simulated(Effect.gen(function*() {
       const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
-        const request = Effect.timeoutOption(unwatched(Effect.sleep(ms)), 120_000)
+        const answered = Effect.flatMap(Deferred.make<void>(), (answer) =>
+          Effect.andThen(
+            unwatched(Effect.forkChild(Effect.delay(Deferred.succeed(answer, undefined), ms))),
+            Deferred.await(answer)
+          ))
+        const request = Effect.timeoutOption(answered, 120_000)
         const check = Effect.flatMap(request, ({ _tag }) => step(_tag))
         return Effect.all([job.waitFor("paid"), job.waitFor("packed"), check], { concurrency: 3 })
       })
@@ -55,18 +61,20 @@ it.effect.each(
     }))
 )
 
-it.effect.each(["race", "timeout", "patched"] as const)(
-  "a request that waits for a promise gets its answer after more than a minute: %s",
+it.effect.each(["race", "callback", "timeout", "patched"] as const)(
+  "a request that waits for a promise or a callback gets its answer after more than a minute: %s",
   (shape) =>
     simulated(Effect.gen(function*() {
       const answer = Promise.withResolvers<string>()
       const { done, stateAfter, warnsOf } = yield* startWarning((job, step) => {
         const request = Effect.tryPromise(() => answer.promise)
+        const called = Effect.callback<string>((resume) => void answer.promise.then(Effect.succeed).then(resume))
         const nap = Effect.as(job.sleep("deadline", 120_000), "late")
         const timed = Effect.timeoutOrElse(request, { duration: 120_000, orElse: () => Effect.succeed("late") })
         const patch = Effect.andThen(Effect.promise(() => answer.promise), job.patched("answer"))
         const handlers: Record<typeof shape, Task> = {
           race: Effect.flatMap(Effect.raceFirst(request, nap), step),
+          callback: Effect.flatMap(Effect.raceFirst(called, nap), step),
           timeout: Effect.all([job.waitFor("paid"), Effect.flatMap(timed, step)], { concurrency: 2 }),
           patched: Effect.flatMap(Effect.andThen(Effect.forkChild(nap), patch), (is) => step(is ? "answer" : "old"))
         }
@@ -95,6 +103,7 @@ it.effect.each(["race", "forEach", "join", "lock", "locks", "reports"] as const)
         }
         return handlers[shape]
       })
+      assert.strictEqual(yield* stateAfter(hour / 2), "delayed")
       assert.strictEqual(yield* stateAfter(3 * hour), "completed")
       assert.deepStrictEqual(warnsOf("outside of steps"), [false, false])
     }))
