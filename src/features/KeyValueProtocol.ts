@@ -8,12 +8,13 @@
  *
  * @since 0.1.0
  */
-import type { Answer, Command, Query, Result } from "../layers/kv/v1/Commands.ts"
-import * as Protocol from "../layers/kv/v1/Protocol.ts"
-import type { StoreAnswer, StoreQuery, StoreResult } from "../layers/kv/v2/Messages.ts"
+import type { Answer, Command, Query, Result } from "../layers/kv/fast-path/Commands.ts"
+import * as Protocol from "../layers/kv/fast-path/Protocol.ts"
+import type { StoreAnswer, StoreQuery, StoreResult } from "../layers/kv/full-path/Messages.ts"
 import type * as StateMachine from "../services/StateMachine.ts"
 import { type CommandWithJobs as StoreCommand, protocol } from "./queue/model/JobCodecs.ts"
 
+export { Answer, Command, Item, Query, Result } from "../layers/kv/fast-path/Commands.ts"
 export {
   keyBytesMax,
   keyProblem,
@@ -25,7 +26,6 @@ export {
   valueBytesMaxDefault,
   valueProblem
 } from "../layers/kv/model/Limits.ts"
-export { Answer, Command, Item, Query, Result } from "../layers/kv/v1/Commands.ts"
 
 /**
  * The protocol of the key-value store, with its own compact encoding.

@@ -75,11 +75,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "H4b",
     rule: "input",
     bug: "a key that is not UTF-8 is read as a different key",
-    file: "src/layers/kv/v1/Wire.ts",
+    file: "src/layers/kv/fast-path/Wire.ts",
     find: "{ fatal: true, ignoreBOM: true }",
     replace: "{ ignoreBOM: true }",
     caughtBy: "tests",
-    tests: ["test/layers/kv/v1/Wire.test.ts"],
+    tests: ["test/layers/kv/fast-path/Wire.test.ts"],
     property: /refuses keys that are not UTF-8/
   },
   {

@@ -126,7 +126,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "    if (++this.#depth > depthMax) malformed(`lists are nested more than ${depthMax} deep`)\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/kv/v2/Messages.test.ts"],
+    tests: ["test/layers/kv/full-path/Messages.test.ts"],
     property: /before they exhaust the server/
   },
   {

@@ -86,11 +86,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "TL2",
     rule: "timelines",
     bug: "the size of an answer in the session table depends on the text of a failure",
-    file: "src/layers/kv/v2/Messages.ts",
+    file: "src/layers/kv/full-path/Messages.ts",
     find: "level >= firstLevel.fixedSizeFailures || result._tag === \"Timeline\"",
     replace: "result._tag === \"Timeline\"",
     caughtBy: "tests",
-    tests: ["test/layers/kv/v2/FixedText.test.ts"],
+    tests: ["test/layers/kv/full-path/FixedText.test.ts"],
     property: /has the same size whatever its text/
   }
 ]

@@ -2,7 +2,7 @@
  * Checks that use the changes of the store, in the order in which a watch has delivered them, as
  * the witness: the answers of transactions, the effects of writes, and the ends of leases.
  */
-import type { StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
+import type { StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../../src/layers/kv/full-path/Messages.ts"
 import type * as History from "../../src/testing/history/History.ts"
 import * as LogOrder from "../../src/testing/history/LogOrder.ts"
 import { changesOf, makeReducer, shown } from "../simulation/coordinationModel.ts"

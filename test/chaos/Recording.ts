@@ -2,8 +2,8 @@
  * Records the observations of the clients: the history of single keys, stale reads, and counts by
  * kind of operation. Also collects violations that are found during the run.
  */
-import type { StoreAnswer, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
-import type { Operation } from "../../src/layers/kv/v2/Operations.ts"
+import type { StoreAnswer, StoreResult } from "../../src/layers/kv/full-path/Messages.ts"
+import type { Operation } from "../../src/layers/kv/full-path/Operations.ts"
 import type * as History from "../../src/testing/history/History.ts"
 import type { Outcome as RequestOutcome } from "../../src/testing/history/Outcome.ts"
 import type { Held } from "./Leases.ts"

@@ -3,8 +3,8 @@
  * transaction that wrote it, so a watch shows which transaction made a change.
  */
 import * as Result from "effect/Result"
-import type { StoreAnswer, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
-import type { OperationResult } from "../../src/layers/kv/v2/Operations.ts"
+import type { StoreAnswer, StoreResult } from "../../src/layers/kv/full-path/Messages.ts"
+import type { OperationResult } from "../../src/layers/kv/full-path/Operations.ts"
 import { type TitanClient, Txn } from "../../src/promise.ts"
 import type { Draws } from "../../src/testing/Draws.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"

@@ -4,7 +4,7 @@
  */
 import * as Schema from "effect/Schema"
 import * as Protocol from "../../src/features/KeyValueProtocol.ts"
-import * as Wire from "../../src/layers/kv/v1/Wire.ts"
+import * as Wire from "../../src/layers/kv/fast-path/Wire.ts"
 import * as PeerFrames from "../../src/layers/peer/connections/PeerFrames.ts"
 import * as ByteLists from "../../src/layers/wire/ByteLists.ts"
 import * as ConfigurationCodec from "../../src/layers/wire/ConfigurationCodec.ts"

@@ -5,9 +5,9 @@
 import { codecs, type CommandWithJobs, deliveryRequest, jobCommands } from "../../src/features/queue/model/JobCodecs.ts"
 import type { Action } from "../../src/features/queue/model/JobCommands.ts"
 import * as Sql from "../../src/features/sql/model/Messages.ts"
-import * as Commands from "../../src/layers/kv/v1/Commands.ts"
-import * as Wire from "../../src/layers/kv/v1/Wire.ts"
-import * as Messages from "../../src/layers/kv/v2/Messages.ts"
+import * as Commands from "../../src/layers/kv/fast-path/Commands.ts"
+import * as Wire from "../../src/layers/kv/fast-path/Wire.ts"
+import * as Messages from "../../src/layers/kv/full-path/Messages.ts"
 import * as NamedRequests from "../../src/services/machine/encoding/NamedRequests.ts"
 import type { RequestKind } from "../../src/services/machine/interface/Requests.ts"
 

@@ -13,8 +13,8 @@
  * - `call`, `return`: times in nanoseconds
  */
 import { Buffer } from "node:buffer"
-import type { StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
-import type { Compare, Keys, KeyValue, Operation, OperationResult } from "../../src/layers/kv/v2/Operations.ts"
+import type { StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../../src/layers/kv/full-path/Messages.ts"
+import type { Compare, Keys, KeyValue, Operation, OperationResult } from "../../src/layers/kv/full-path/Operations.ts"
 import type { Recorded } from "../../src/testing/history/LogOrder.ts"
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()

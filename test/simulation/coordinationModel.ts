@@ -2,8 +2,8 @@
  * The right answers and changes of the coordination store, from a simple model of it.
  */
 import { Buffer } from "node:buffer"
-import type { BasicCommand, StoreAnswer, StoreCommand, StoreQuery } from "../../src/layers/kv/v2/Messages.ts"
-import type { KeyValue } from "../../src/layers/kv/v2/Operations.ts"
+import type { BasicCommand, StoreAnswer, StoreCommand, StoreQuery } from "../../src/layers/kv/full-path/Messages.ts"
+import type { KeyValue } from "../../src/layers/kv/full-path/Operations.ts"
 import * as Model from "../layers/kv/store/referenceStore.ts"
 
 /** Formats a value, so that equal ones have equal texts whatever the order of their fields. */

@@ -2,8 +2,8 @@
  * Draws requests to the coordination store: transactions over a few keys, reads of the present and
  * the past, and changes of leases.
  */
-import type { StoreCommand, StoreQuery } from "../../src/layers/kv/v2/Messages.ts"
-import type { Operation } from "../../src/layers/kv/v2/Operations.ts"
+import type { StoreCommand, StoreQuery } from "../../src/layers/kv/full-path/Messages.ts"
+import type { Operation } from "../../src/layers/kv/full-path/Operations.ts"
 import type { Draws } from "../../src/testing/Draws.ts"
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

@@ -4,7 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { codecs, type StoreCommand } from "../../src/layers/kv/v2/Messages.ts"
+import { codecs, type StoreCommand } from "../../src/layers/kv/full-path/Messages.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
 import type { Applied } from "../../src/testing/history/LogOrder.ts"
 

@@ -9,8 +9,8 @@ import { deleteProblem, putProblem } from "../../layers/kv/client/KeyOperations.
 import { conditional, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
 import * as Txn from "../../layers/kv/client/Txn.ts"
 import * as TypedValues from "../../layers/kv/client/TypedValues.ts"
+import { mayWrite } from "../../layers/kv/full-path/Operations.ts"
 import { type LockLost, RevisionMismatch, type Service } from "../../layers/kv/KeyValueClient.ts"
-import { mayWrite } from "../../layers/kv/v2/Operations.ts"
 import { bound } from "../../services/composition/BoundService.ts"
 import { untilLeft } from "./LeaseEnd.ts"
 

@@ -11,8 +11,8 @@
  *
  * Nearly all messages are of the last two kinds. They are encoded by hand because Schema processes
  * each field several times. With 1,000 puts in flight, the hand-written encodings here, in
- * `ByteLists.ts` and in `kv/v1/Wire.ts` together save 25 of the 83 µs of CPU time that a put would
- * take on the client and the servers.
+ * `ByteLists.ts` and in `kv/fast-path/Wire.ts` together save 25 of the 83 µs of CPU time that a put
+ * would take on the client and the servers.
  *
  * Numbers are f64, which holds any number that the schema accepts, so that `MessageCodec.fromWire`
  * performs the same checks for all kinds.

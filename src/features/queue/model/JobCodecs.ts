@@ -1,7 +1,7 @@
 /**
  * Encodes the commands and subscriptions of queues as extensions of the key-value store's protocol.
  */
-import * as Store from "../../../layers/kv/v2/Messages.ts"
+import * as Store from "../../../layers/kv/full-path/Messages.ts"
 import { type TypeOf, union } from "../../../layers/wire/Encoding.ts"
 import { type Codec, type Codecs, protocolOf } from "../../../services/StateMachine.ts"
 import { type Delivery, delivery, jobCommand, jobSubscription } from "./JobCommands.ts"

@@ -1,7 +1,7 @@
 /** Adds the commands of queues to the store, with the rights that they need. */
+import { decoded } from "../../../layers/kv/full-path/Messages.ts"
 import type { Extension } from "../../../layers/kv/machine/Extension.ts"
 import type { KeyCheck } from "../../../layers/kv/rights/Decision.ts"
-import { decoded } from "../../../layers/kv/v2/Messages.ts"
 import { deliveryRequest, jobCommands } from "../model/JobCodecs.ts"
 import { addedBy, grows, type JobCommand, levelOf } from "../model/JobCommands.ts"
 import { keysOf } from "../model/QueueKeys.ts"

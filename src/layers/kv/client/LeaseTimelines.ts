@@ -4,8 +4,15 @@
  * lease with the same id, and the client must neither renew that one nor attach keys to it.
  */
 import * as Effect from "effect/Effect"
-import type { BasicCommand, BasicQuery, StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../v2/Messages.ts"
-import type { Operation } from "../v2/Operations.ts"
+import type {
+  BasicCommand,
+  BasicQuery,
+  StoreAnswer,
+  StoreCommand,
+  StoreQuery,
+  StoreResult
+} from "../full-path/Messages.ts"
+import type { Operation } from "../full-path/Operations.ts"
 
 type Grant = Extract<BasicCommand, { readonly _tag: "GrantLease" }>
 type Write = Extract<BasicCommand, { readonly _tag: "Write" | "WriteAsEtcd" }>

@@ -1,9 +1,8 @@
 /**
  * Sends commands and queries to the store, and turns its failures into errors.
  *
- * The store has two protocols, `v1` and `v2`, and this module chooses between them for all callers.
- * It uses `v1` for the requests that `v1` can express, because `v1` is faster and works even at
- * feature level 0.
+ * The store has two protocols, `fast-path` and `full-path`, and this module chooses between them
+ * for all callers. It uses the fast path for every request that it can express.
  *
  * A timeline is the life of a cluster from one creation, restore or recovery to the next. Revisions
  * can repeat in another timeline.
@@ -21,10 +20,7 @@ import {
   type Target
 } from "../../../services/StateMachine.ts"
 import type { Reading } from "../Arguments.ts"
-import { keyBytesMax } from "../model/Limits.ts"
-import { allAreas } from "../ReservedPrefixes.ts"
-import type { Failure } from "../store/Results.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import * as Protocol from "../fast-path/Protocol.ts"
 import {
   type BasicCommand,
   type BasicQuery,
@@ -33,8 +29,11 @@ import {
   type StoreQuery,
   type StoreResult,
   type Timeline
-} from "../v2/Messages.ts"
-import type { Operation } from "../v2/Operations.ts"
+} from "../full-path/Messages.ts"
+import type { Operation } from "../full-path/Operations.ts"
+import { keyBytesMax } from "../model/Limits.ts"
+import { allAreas } from "../ReservedPrefixes.ts"
+import type { Failure } from "../store/Results.ts"
 import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
 import * as Txn from "./Txn.ts"
@@ -47,7 +46,7 @@ export const connection = Symbol.for("titan/kv/connection")
 
 /**
  * Makes the error for an invalid request. It trims the message, because servers pad the text of a
- * failure to a fixed size (`v2/FixedText.ts`).
+ * failure to a fixed size (`full-path/FixedText.ts`).
  */
 export const malformed = (message: string): Malformed =>
   new Malformed({ message: `not applied: ${message.trimEnd()}`, reason: "Unencodable" })
@@ -179,7 +178,7 @@ export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision
 
 /** A put or a delete of a text key. A put may attach the key to a lease. */
 export type KeyCommand = Protocol.Command & Pick<Txn.PutOptions, "lease">
-export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/Protocol.ts"
+export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../fast-path/Protocol.ts"
 
 /** Puts, deletes, gets and lists text keys. `writes` sends the puts that have a lease. */
 export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, writes?: Writes<E1>) => {

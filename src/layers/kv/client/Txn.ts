@@ -17,8 +17,8 @@
  * @since 0.2.0
  */
 import * as Result from "effect/Result"
+import type * as Operations from "../full-path/Operations.ts"
 import * as Options from "../model/OperationOptions.ts"
-import type * as Operations from "../v2/Operations.ts"
 import { encodeKey, type Entry, type Key, type KeyRange, keysAfter, toEntry, toKeys } from "./KeyRange.ts"
 import * as Arguments from "./StoreArguments.ts"
 

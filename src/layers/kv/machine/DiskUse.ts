@@ -4,8 +4,8 @@
 import * as Effect from "effect/Effect"
 import type { DiskUser, Footprint } from "../../../services/machine/interface/DiskUse.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
+import { codecs } from "../full-path/Messages.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
-import { codecs } from "../v2/Messages.ts"
 
 /**
  * The longest wait for a compaction of the history. A limit is needed because the compaction is

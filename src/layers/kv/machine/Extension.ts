@@ -7,11 +7,11 @@ import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import type { Codec, Leader } from "../../../services/StateMachine.ts"
+import type { StoreResult } from "../full-path/Messages.ts"
 import type { ExtensionRights } from "../rights/Decision.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { State } from "../store/State.ts"
-import type { StoreResult } from "../v2/Messages.ts"
 import type { ExtensionGrowth } from "./Growth.ts"
 
 /** The work that an extension does on one server and that is not replicated. */

@@ -1,13 +1,13 @@
 /** Estimates how a command changes the sizes of keys, before it is in the log. */
+import * as Protocol from "../fast-path/Protocol.ts"
+import { codecs, decoded, extensionKind, isNew, type StoreCommand } from "../full-path/Messages.ts"
+import type { Operation } from "../full-path/Operations.ts"
 import { allMarks } from "../ReservedPrefixes.ts"
 import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../store/PartSizes.ts"
 import type { State } from "../store/State.ts"
-import * as Protocol from "../v1/Protocol.ts"
-import { codecs, decoded, extensionKind, isNew, type StoreCommand } from "../v2/Messages.ts"
-import type { Operation } from "../v2/Operations.ts"
 
 /** The sizes of a key before and after a command. 0 stands for a key that doesn't exist. */
 export interface Change {

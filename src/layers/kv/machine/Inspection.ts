@@ -1,13 +1,13 @@
 /** Converts the store's commands and keys into a readable form, for tools that display them. */
 import { Buffer } from "node:buffer"
 import type { Inspection } from "../../../services/StateMachine.ts"
+import * as Protocol from "../fast-path/Protocol.ts"
+import { codecs, decoded, extensionKind, isNew } from "../full-path/Messages.ts"
+import type { Operation } from "../full-path/Operations.ts"
 import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import * as StoredValue from "../store/StoredValue.ts"
-import * as Protocol from "../v1/Protocol.ts"
-import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
-import type { Operation } from "../v2/Operations.ts"
 import type { Extension } from "./Extension.ts"
 
 /** The most keys that are shown. */

@@ -10,10 +10,6 @@ import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import { firstLevel } from "../../../support/Features.ts"
-import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
-import { unwrap } from "../rights/Scope.ts"
-import type { LocalStore } from "../store/LocalStore.ts"
-import type { LocalWork, Replica } from "../store/Replica.ts"
 import {
   codecs,
   decoded,
@@ -23,7 +19,11 @@ import {
   valuesOfMax,
   type WatchRequest,
   watchRequest
-} from "../v2/Messages.ts"
+} from "../full-path/Messages.ts"
+import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
+import { unwrap } from "../rights/Scope.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import type { LocalWork, Replica } from "../store/Replica.ts"
 import * as WatchHub from "../watches/WatchHub.ts"
 import type { Extension } from "./Extension.ts"
 import { operationProblem } from "./Validation.ts"

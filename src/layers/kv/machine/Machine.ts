@@ -1,8 +1,8 @@
 /**
  * The state machine of the key-value store, which takes commands and queries as bytes. It speaks
- * two protocols. The protocol of Titan 0.1.0 (`v1`, here also "old" or "text") has only simple
- * operations on text keys. The protocol of the *coordination store* (`v2`, here also "new") adds
- * transactions, leases and watches, and needs feature level 1.
+ * two protocols. The fast path (here also "old" or "text") has only simple
+ * operations on text keys. The full path, the protocol of the *coordination store* (here also
+ * "new"), adds transactions, leases and watches, and needs feature level 1.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -14,14 +14,8 @@ import * as Eager from "../../../services/scheduling/Eager.ts"
 import * as Steps from "../../../services/scheduling/SlicedWork.ts"
 import type { Codec, Committed, ReadContext, StateMachine } from "../../../services/StateMachine.ts"
 import { firstLevel, levelMax } from "../../../support/Features.ts"
-import { permit } from "../rights/Decision.ts"
-import { type Scope, unwrap } from "../rights/Scope.ts"
-import type { LocalStore } from "../store/LocalStore.ts"
-import type { LeaseClock } from "../store/Replica.ts"
-import * as Snapshots from "../store/Snapshots.ts"
-import { isRecent } from "../store/Timeline.ts"
-import * as Protocol from "../v1/Protocol.ts"
-import * as Wire from "../v1/Wire.ts"
+import * as Protocol from "../fast-path/Protocol.ts"
+import * as Wire from "../fast-path/Wire.ts"
 import {
   codecs,
   decoded,
@@ -31,7 +25,13 @@ import {
   neededLevel,
   replyTo,
   type StoreQuery
-} from "../v2/Messages.ts"
+} from "../full-path/Messages.ts"
+import { permit } from "../rights/Decision.ts"
+import { type Scope, unwrap } from "../rights/Scope.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import type { LeaseClock } from "../store/Replica.ts"
+import * as Snapshots from "../store/Snapshots.ts"
+import { isRecent } from "../store/Timeline.ts"
 import { isPart } from "./DatabasePart.ts"
 import { StoreOnDisk } from "./DiskUse.ts"
 import type { Extension } from "./Extension.ts"

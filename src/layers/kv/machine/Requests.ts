@@ -1,5 +1,5 @@
 /**
- * Executes the commands of the store's second protocol (`v2`), which has transactions and leases,
+ * Executes the commands of the store's full path, which has transactions and leases,
  * and answers its queries.
  *
  * A timeline is the life of a cluster from one creation, restore or recovery to the next. A `scope`
@@ -8,6 +8,16 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
+import type {
+  BasicCommand,
+  BasicQuery,
+  LeaseStatus,
+  StoreAnswer,
+  StoreCommand,
+  StoreQuery,
+  StoreResult
+} from "../full-path/Messages.ts"
+import { mayWrite, type Operation } from "../full-path/Operations.ts"
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { Scope } from "../rights/Scope.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
@@ -20,16 +30,6 @@ import type { State } from "../store/State.ts"
 import * as Timeline from "../store/Timeline.ts"
 import { deleteAttached, runOperation, runQuery } from "../store/Transactions.ts"
 import { briefQueryKeysMax, shortQueryKeysMax, tooManyKeys } from "../store/Visits.ts"
-import type {
-  BasicCommand,
-  BasicQuery,
-  LeaseStatus,
-  StoreAnswer,
-  StoreCommand,
-  StoreQuery,
-  StoreResult
-} from "../v2/Messages.ts"
-import { mayWrite, type Operation } from "../v2/Operations.ts"
 import type { Extension } from "./Extension.ts"
 import { etcdProblem, mayGrow, operationProblem, partProblem } from "./Validation.ts"
 

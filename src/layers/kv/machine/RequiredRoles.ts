@@ -3,8 +3,8 @@
  * query that needs `write`.
  */
 import type { StateMachine } from "../../../services/StateMachine.ts"
-import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
-import { isScoped } from "../v2/Scoped.ts"
+import { codecs, decoded, extensionKind, isNew } from "../full-path/Messages.ts"
+import { isScoped } from "../full-path/Scoped.ts"
 
 /**
  * Returns the role that a request needs, if it is higher than usual for its kind. Renewing a lease
@@ -12,9 +12,9 @@ import { isScoped } from "../v2/Scoped.ts"
  * worker needs `write` because it ends an earlier subscription with the same name.
  */
 export const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
-  // A server wraps a request with the rights of its token (`v2/Scoped.ts`) only after this check.
-  // So if a request is already wrapped, the client has chosen those rights itself, which needs the
-  // highest role.
+  // A server wraps a request with the rights of its token (`full-path/Scoped.ts`) only after this
+  // check. So if a request is already wrapped, the client has chosen those rights itself, which
+  // needs the highest role.
   if (isScoped(request)) return "admin"
   if (kind === "subscription" && request[0] === extensionKind) return "write"
   if (kind !== "query" || !isNew(request)) return undefined

@@ -1,16 +1,16 @@
 /**
  * Executes the most frequent requests directly from their bytes: the puts and gets of Titan 0.1.0's
- * protocol, in their compact encoding (`v1/Wire.ts`). That takes half as long as decoding them
- * first. `TextRequests.ts` executes the other requests of that protocol, including any put or get
- * that fails the quick validity checks here.
+ * protocol, in their compact encoding (`fast-path/Wire.ts`). That takes half as long as decoding
+ * them first. `TextRequests.ts` executes the other requests of that protocol, including any put or
+ * get that fails the quick validity checks here.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { readU16 } from "../../wire/Bytes.ts"
+import type { Answer } from "../fast-path/Protocol.ts"
 import { keyBytesMax, valueBytesMax } from "../model/Limits.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { State } from "../store/State.ts"
 import { write } from "../store/Transactions.ts"
-import type { Answer } from "../v1/Protocol.ts"
 import { toAnswer } from "./TextRequests.ts"
 
 /** The first byte of a compact put or get. The next two constants say where their keys begin. */

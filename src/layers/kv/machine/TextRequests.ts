@@ -5,6 +5,8 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, finish, type Steps } from "../../../services/scheduling/SlicedWork.ts"
 import { firstLevel } from "../../../support/Features.ts"
+import * as Protocol from "../fast-path/Protocol.ts"
+import { ofFixedSize } from "../full-path/FixedText.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
@@ -14,8 +16,6 @@ import * as StoredValue from "../store/StoredValue.ts"
 import { hasLongCharacter, inTextOrder } from "../store/TextOrder.ts"
 import { write } from "../store/Transactions.ts"
 import { shortQueryKeysMax, Visits } from "../store/Visits.ts"
-import * as Protocol from "../v1/Protocol.ts"
-import { ofFixedSize } from "../v2/FixedText.ts"
 
 const commandProblem = (command: Protocol.Command): string | undefined =>
   Protocol.keyProblem(command.key) ?? (command._tag === "Put" ? Protocol.valueProblem(command.value) : undefined)

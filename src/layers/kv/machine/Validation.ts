@@ -1,10 +1,10 @@
 /** Checks operations before they run. Every server applies the same rules. */
+import type { Keys, Operation, Txn } from "../full-path/Operations.ts"
 import { keyBytesMax, operationsMax, partOperationsMax, tooManyParts, valueProblem } from "../model/Limits.ts"
 import { putConflict } from "../model/OperationOptions.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range, toRange } from "../store/Reads.ts"
-import type { Keys, Operation, Txn } from "../v2/Operations.ts"
 
 const keyProblem = (key: Uint8Array): string | undefined => {
   if (key.length === 0) return "a key must not be empty"

@@ -1,4 +1,4 @@
-/** The limits of keys, values, lists and revisions. They apply to both `v1` and `v2` requests. */
+/** The limits of keys, values, lists and revisions. They apply to all requests. */
 import * as Schema from "effect/Schema"
 
 /**

@@ -3,7 +3,7 @@
  * JSON form of transactions, the query parameters, the flags of `titan list` and the reference
  * documentation.
  *
- * A new option also needs its encoding (`v2/Operations.ts`), its effect (`store/Reads.ts` or
+ * A new option also needs its encoding (`full-path/Operations.ts`), its effect (`store/Reads.ts` or
  * `store/Transactions.ts`), its public type (`client/Txn.ts`) and, if etcd has it too, a line in
  * `etcd/services/Operations.ts`.
  */

@@ -4,17 +4,13 @@
  * `layers/teams/GuardedNode.ts`. A kind of request that has no rule here is refused.
  *
  * The decision depends only on the request and the rights. Checks that need the state are left to
- * the store (`v2/Scoped.ts`): it checks who owns a lease, and removes the keys that the token may
- * not see from lists and watches.
+ * the store (`full-path/Scoped.ts`): it checks who owns a lease, and removes the keys that the
+ * token may not see from lists and watches.
  */
 import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
 import type { RequestKind } from "../../../services/machine/interface/Requests.ts"
 import * as Rights from "../../../services/machine/interface/Rights.ts"
-import { allMarks } from "../ReservedPrefixes.ts"
-import * as ByteKeys from "../store/ByteKeys.ts"
-import type { ByteKey } from "../store/ChangeLog.ts"
-import { type Range, toRange } from "../store/Reads.ts"
-import { encodings as text } from "../v1/Protocol.ts"
+import { encodings as text } from "../fast-path/Protocol.ts"
 import {
   codecs,
   decoded,
@@ -26,8 +22,12 @@ import {
   type StoreCommand,
   type StoreQuery,
   watchRequest
-} from "../v2/Messages.ts"
-import type { Keys, Operation } from "../v2/Operations.ts"
+} from "../full-path/Messages.ts"
+import type { Keys, Operation } from "../full-path/Operations.ts"
+import { allMarks } from "../ReservedPrefixes.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
+import { type Range, toRange } from "../store/Reads.ts"
 import { KeySet, rangeOf } from "./KeySet.ts"
 import { prefixesOf, thingOf, writablePrefixesOf } from "./Parts.ts"
 

@@ -1,14 +1,14 @@
 /**
  * A scope holds the keys and leases that an access token with limited rights may use. A server
- * wraps the token's request with its scope (`v2/Scoped.ts`), so that the store can make the checks
- * that depend on its state.
+ * wraps the token's request with its scope (`full-path/Scoped.ts`), so that the store can make the
+ * checks that depend on its state.
  */
+import { decoded, scopedRequest, type StoreCommand, type StoreQuery } from "../full-path/Messages.ts"
+import { isScoped, type Scoped } from "../full-path/Scoped.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { Grants } from "../store/Grants.ts"
 import type { State } from "../store/State.ts"
-import { decoded, scopedRequest, type StoreCommand, type StoreQuery } from "../v2/Messages.ts"
-import { isScoped, type Scoped } from "../v2/Scoped.ts"
 import { KeySet } from "./KeySet.ts"
 
 export class Scope {

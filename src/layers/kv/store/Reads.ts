@@ -4,7 +4,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { Pace, sorted, type Steps } from "../../../services/scheduling/SlicedWork.ts"
-import type { Keys, KeyValue, Operation, OperationResult } from "../v2/Operations.ts"
+import type { Keys, KeyValue, Operation, OperationResult } from "../full-path/Operations.ts"
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import { firstAfter, type View } from "./History.ts"

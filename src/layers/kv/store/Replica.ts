@@ -3,7 +3,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import type { StoreAnswer, Timeline } from "../v2/Messages.ts"
+import type { StoreAnswer, Timeline } from "../full-path/Messages.ts"
 import type { ChangeLog } from "./ChangeLog.ts"
 
 /** A lease as a command granted it. */

@@ -1,6 +1,6 @@
 /** The failures of operations, and the limit on the size of their results. */
-import type { StoreResult } from "../v2/Messages.ts"
-import type { OperationResult } from "../v2/Operations.ts"
+import type { StoreResult } from "../full-path/Messages.ts"
+import type { OperationResult } from "../full-path/Operations.ts"
 
 export type Failure = Extract<
   StoreResult,

@@ -11,7 +11,7 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
 import type { Steps } from "../../../services/scheduling/SlicedWork.ts"
-import type { Timeline } from "../v2/Messages.ts"
+import type { Timeline } from "../full-path/Messages.ts"
 import type { State } from "./State.ts"
 
 /**

@@ -6,9 +6,9 @@
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as Keepable from "../../../support/Keepable.ts"
+import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../full-path/WatchFrames.ts"
 import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import * as StoredValue from "../store/StoredValue.ts"
-import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
 import type { SliceBudget } from "./SliceBudget.ts"
 import type { Delivered, Form } from "./Watcher.ts"
 

@@ -2,11 +2,11 @@
  * Finds the watchers of a key. The cost depends on how many watchers are found, and on how many
  * different lengths the watched prefixes have. A lookup does not go through all watchers.
  */
+import type { Keys } from "../full-path/Operations.ts"
 import { type KeySet, rangeOf } from "../rights/KeySet.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import type { Range } from "../store/Reads.ts"
-import type { Keys } from "../v2/Operations.ts"
 import { WatchIntervals } from "./WatchIntervals.ts"
 
 /** A range of watched keys. `kind` decides in which of the index's three tables it is stored. */

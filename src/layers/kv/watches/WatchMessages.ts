@@ -1,8 +1,8 @@
 /** Composes the messages for a watch from the changes that the scans have found for it. */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { headerBytes, kinds } from "../full-path/WatchFrames.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
-import { headerBytes, kinds } from "../v2/WatchFrames.ts"
 import { type Block, ChangeBlocks, writeHeader } from "./ChangeBlocks.ts"
 import type { SliceBudget } from "./SliceBudget.ts"
 import type { Watcher } from "./Watcher.ts"

@@ -4,11 +4,11 @@
  * been compacted.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import type { Timeline, WatchRequest } from "../full-path/Messages.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey, KeyChange } from "../store/ChangeLog.ts"
 import { isLost } from "../store/Timeline.ts"
-import type { Timeline, WatchRequest } from "../v2/Messages.ts"
 import { type WatchedKeys, watchedKeys } from "./WatchIndex.ts"
 import { WatchPositions } from "./WatchPositions.ts"
 

@@ -6,10 +6,10 @@
 import * as Effect from "effect/Effect"
 import { toKeys } from "../../../layers/kv/client/KeyRange.ts"
 import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
+import type { BasicQuery } from "../../../layers/kv/full-path/Messages.ts"
+import type { Operation, OperationResult } from "../../../layers/kv/full-path/Operations.ts"
 import * as Limits from "../../../layers/kv/model/Limits.ts"
 import * as Options from "../../../layers/kv/model/OperationOptions.ts"
-import type { BasicQuery } from "../../../layers/kv/v2/Messages.ts"
-import type { Operation, OperationResult } from "../../../layers/kv/v2/Operations.ts"
 import { isSet } from "../Parameters.ts"
 import {
   bad,

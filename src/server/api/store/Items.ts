@@ -1,7 +1,7 @@
 /** The JSON form of a key with its value, and the schemas of the numbers in requests. */
 import * as Schema from "effect/Schema"
+import type { KeyValue } from "../../../layers/kv/full-path/Operations.ts"
 import { Revision } from "../../../layers/kv/model/Limits.ts"
-import type { KeyValue } from "../../../layers/kv/v2/Operations.ts"
 import * as KeyRanges from "./KeyRanges.ts"
 
 const wholeNumber = (from: number) =>

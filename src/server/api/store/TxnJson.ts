@@ -1,9 +1,9 @@
 /** Transactions and their results as JSON. */
 import * as Schema from "effect/Schema"
 import { encodeKey, toKeys } from "../../../layers/kv/client/KeyRange.ts"
+import type { Compare, Keys, Operation } from "../../../layers/kv/full-path/Operations.ts"
 import { Revision } from "../../../layers/kv/model/Limits.ts"
 import * as Options from "../../../layers/kv/model/OperationOptions.ts"
-import type { Compare, Keys, Operation } from "../../../layers/kv/v2/Operations.ts"
 import { listed } from "../../../services/text/Wording.ts"
 import * as HttpOptions from "./HttpOptions.ts"
 import { Count, Item, leaseFrom } from "./Items.ts"

@@ -16,9 +16,9 @@
  */
 import * as Schema from "effect/Schema"
 import { Compacted } from "../../../layers/kv/client/StoreErrors.ts"
+import { startAfter } from "../../../layers/kv/full-path/ResumePosition.ts"
+import type { Change, WatchEvent } from "../../../layers/kv/full-path/WatchFrames.ts"
 import { Revision } from "../../../layers/kv/model/Limits.ts"
-import { startAfter } from "../../../layers/kv/v2/ResumePosition.ts"
-import type { Change, WatchEvent } from "../../../layers/kv/v2/WatchFrames.ts"
 import { text } from "../Parameters.ts"
 import { Item } from "./Items.ts"
 import { itemText, keyText } from "./SlicedJson.ts"

@@ -4,9 +4,9 @@
  * end of all keys. The other involves two nested transactions: the first puts a key, and the second
  * deletes it.
  */
+import type { Operation } from "../../../layers/kv/full-path/Operations.ts"
 import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import { contains, type Range, toRange } from "../../../layers/kv/store/Reads.ts"
-import type { Operation } from "../../../layers/kv/v2/Operations.ts"
 import * as Errors from "../Errors.ts"
 
 /** The keys that operations put, and the ranges that they delete. */

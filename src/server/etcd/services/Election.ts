@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Watch from "../../../layers/kv/client/Watch.ts"
-import type { KeyValue } from "../../../layers/kv/v2/Operations.ts"
+import type { KeyValue } from "../../../layers/kv/full-path/Operations.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import * as Messages from "../Messages.ts"

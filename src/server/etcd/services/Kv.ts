@@ -1,9 +1,9 @@
 /** The service `KV` of the etcd v3 protocol: reads, writes and transactions. */
 import * as Effect from "effect/Effect"
 import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
+import { mayWrite, type Operation, type OperationResult } from "../../../layers/kv/full-path/Operations.ts"
 import { etcdProblem, needsEtcdRules } from "../../../layers/kv/machine/Validation.ts"
 import { valueBytesMax } from "../../../layers/kv/model/Limits.ts"
-import { mayWrite, type Operation, type OperationResult } from "../../../layers/kv/v2/Operations.ts"
 import type { Call, Header } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import { EtcdError } from "../Errors.ts"

@@ -2,7 +2,6 @@
  * Translates the operations of the etcd v3 protocol into those of the store, and their results
  * back. etcd and the store have the same data model.
  */
-import type { sortProperties } from "../../../layers/kv/model/OperationOptions.ts"
 import type {
   Compare as StoreCompare,
   Keys,
@@ -10,7 +9,8 @@ import type {
   Operation,
   OperationResult,
   Txn
-} from "../../../layers/kv/v2/Operations.ts"
+} from "../../../layers/kv/full-path/Operations.ts"
+import type { sortProperties } from "../../../layers/kv/model/OperationOptions.ts"
 import type { Header } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import { operationsMax } from "../Limits.ts"

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { crc32 } from "node:zlib"
 import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
-import { keyValue } from "../../../layers/kv/v2/Operations.ts"
+import { keyValue } from "../../../layers/kv/full-path/Operations.ts"
 import { Output } from "../../../layers/wire/MessageBytes.ts"
 import type { RaftNode } from "../../../services/RaftNode.ts"
 import type { EtcdError } from "../Errors.ts"

@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as StoreAccess from "../../../layers/kv/client/StoreAccess.ts"
-import type { WatchRequest } from "../../../layers/kv/v2/Messages.ts"
+import type { WatchRequest } from "../../../layers/kv/full-path/Messages.ts"
 import type { Call } from "../Call.ts"
 import * as Errors from "../Errors.ts"
 import { type EtcdEvent, toEvent } from "./WatchUpdates.ts"

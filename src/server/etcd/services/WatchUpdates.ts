@@ -2,7 +2,7 @@
  * Turns the messages of a subscription to the store into the updates that an etcd client's watch
  * receives.
  */
-import * as WatchFrames from "../../../layers/kv/v2/WatchFrames.ts"
+import * as WatchFrames from "../../../layers/kv/full-path/WatchFrames.ts"
 import { fragmentBytes } from "../Limits.ts"
 import type { Event } from "../Messages.ts"
 import type { Given, TypeOf } from "../Protobuf.ts"

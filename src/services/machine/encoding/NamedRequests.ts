@@ -6,8 +6,8 @@
  * opening = 6 · JSON of `Opening`                                           only leaders send it
  * ```
  *
- * The first byte distinguishes both kinds from the store's own requests (`kv/v2/Messages.ts`).
- * Earlier versions of the store refuse both kinds.
+ * The first byte distinguishes both kinds from the store's own requests
+ * (`kv/full-path/Messages.ts`). Earlier versions of the store refuse both kinds.
  */
 import * as Schema from "effect/Schema"
 import { concat } from "../../../support/Bytes.ts"

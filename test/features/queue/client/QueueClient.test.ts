@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { extensionKind } from "../../../../src/layers/kv/v2/Messages.ts"
+import { extensionKind } from "../../../../src/layers/kv/full-path/Messages.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueues } from "../QueueProcesses.ts"

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { decodeKey, encodeValue, keysAfter, toEntry, toKeys } from "../../../../src/layers/kv/client/KeyRange.ts"
-import type { Keys } from "../../../../src/layers/kv/v2/Operations.ts"
+import type { Keys } from "../../../../src/layers/kv/full-path/Operations.ts"
 
 const shown = ({ from, to }: Keys) =>
   [from, to].map((bytes) => bytes === undefined ? "-" : Buffer.from(bytes).toString("latin1"))

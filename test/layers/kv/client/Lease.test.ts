@@ -11,7 +11,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import * as Lease from "../../../../src/layers/kv/client/Lease.ts"
 import type { StoreAccess } from "../../../../src/layers/kv/client/StoreAccess.ts"
-import type { StoreCommand, StoreQuery } from "../../../../src/layers/kv/v2/Messages.ts"
+import type { StoreCommand, StoreQuery } from "../../../../src/layers/kv/full-path/Messages.ts"
 import { NoLeader } from "../../../../src/services/RaftClient.ts"
 import { Process } from "../../../../src/testing/cluster/Process.ts"
 

@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as LeaseTimelines from "../../../../src/layers/kv/client/LeaseTimelines.ts"
-import type { StoreCommand, StoreResult } from "../../../../src/layers/kv/v2/Messages.ts"
+import type { StoreCommand, StoreResult } from "../../../../src/layers/kv/full-path/Messages.ts"
 import { Malformed } from "../../../../src/services/StateMachine.ts"
 
 /** A client of a cluster that can be replaced by one with another timeline, or without any. */

@@ -2,8 +2,8 @@
  * Encodes the events of a watch, in the format that `WatchFrames.ts` describes.
  */
 import { Buffer } from "node:buffer"
-import type { KeyValue } from "../../../../src/layers/kv/v2/Operations.ts"
-import type { WatchEvent } from "../../../../src/layers/kv/v2/WatchFrames.ts"
+import type { KeyValue } from "../../../../src/layers/kv/full-path/Operations.ts"
+import type { WatchEvent } from "../../../../src/layers/kv/full-path/WatchFrames.ts"
 
 const u16 = (value: number): Buffer => {
   const bytes = Buffer.alloc(2)

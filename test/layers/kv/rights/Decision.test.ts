@@ -4,13 +4,13 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { queues } from "../../../../src/features/queue/server/QueueExtension.ts"
+import * as Commands from "../../../../src/layers/kv/fast-path/Commands.ts"
+import * as Wire from "../../../../src/layers/kv/fast-path/Wire.ts"
+import { codecs, watchRequest } from "../../../../src/layers/kv/full-path/Messages.ts"
+import type { Keys, Operation } from "../../../../src/layers/kv/full-path/Operations.ts"
 import { permit } from "../../../../src/layers/kv/rights/Decision.ts"
 import { unwrap } from "../../../../src/layers/kv/rights/Scope.ts"
 import { ofBytes, toBytes } from "../../../../src/layers/kv/store/ByteKeys.ts"
-import * as Commands from "../../../../src/layers/kv/v1/Commands.ts"
-import * as Wire from "../../../../src/layers/kv/v1/Wire.ts"
-import { codecs, watchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
 import { Forbidden } from "../../../../src/services/errors/RaftErrors.ts"
 import type { Right } from "../../../../src/services/machine/interface/Rights.ts"
 

@@ -1,7 +1,7 @@
 /** Sends requests to a store as servers do for a limited token. */
 import * as Effect from "effect/Effect"
 import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
-import { scopedRequest, type StoreCommand, type StoreQuery } from "../../../../src/layers/kv/v2/Messages.ts"
+import { scopedRequest, type StoreCommand, type StoreQuery } from "../../../../src/layers/kv/full-path/Messages.ts"
 import { bytes, type make } from "../store/coordinated.ts"
 
 export const scoped = (

@@ -8,10 +8,15 @@ import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
 import * as Store from "../../../../src/features/KeyValueStore.ts"
 import type { CommandWithJobs } from "../../../../src/features/queue/model/JobCodecs.ts"
 import { queues } from "../../../../src/features/queue/server/QueueExtension.ts"
+import type {
+  BasicCommand,
+  StoreAnswer,
+  StoreQuery,
+  StoreResult
+} from "../../../../src/layers/kv/full-path/Messages.ts"
+import type { Compare, Keys, Operation } from "../../../../src/layers/kv/full-path/Operations.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
-import type { BasicCommand, StoreAnswer, StoreQuery, StoreResult } from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Compare, Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
 import { CurrentRead, StateMachine } from "../../../../src/services/StateMachine.ts"
 
 /** The store of a cluster whose servers all support the newer operations. */

@@ -3,8 +3,14 @@
  * command.
  */
 import { Buffer } from "node:buffer"
-import type { BasicCommand, StoreResult } from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Compare, Keys, KeyValue, Operation, OperationResult } from "../../../../src/layers/kv/v2/Operations.ts"
+import type { BasicCommand, StoreResult } from "../../../../src/layers/kv/full-path/Messages.ts"
+import type {
+  Compare,
+  Keys,
+  KeyValue,
+  Operation,
+  OperationResult
+} from "../../../../src/layers/kv/full-path/Operations.ts"
 
 /** Keys are in hexadecimal, so that comparing them compares bytes. */
 type Items = ReadonlyMap<string, KeyValue>

@@ -6,9 +6,9 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { Timeline, WatchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Change, WatchEvent } from "../../../../src/layers/kv/v2/WatchFrames.ts"
-import * as WatchFrames from "../../../../src/layers/kv/v2/WatchFrames.ts"
+import type { Timeline, WatchRequest } from "../../../../src/layers/kv/full-path/Messages.ts"
+import type { Change, WatchEvent } from "../../../../src/layers/kv/full-path/WatchFrames.ts"
+import * as WatchFrames from "../../../../src/layers/kv/full-path/WatchFrames.ts"
 import type * as WatchHub from "../../../../src/layers/kv/watches/WatchHub.ts"
 
 export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"))

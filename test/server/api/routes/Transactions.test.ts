@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
+import { codecs } from "../../../../src/layers/kv/full-path/Messages.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { json, send } from "../../../layers/httpRequests.ts"
 import { base64, start } from "../../../layers/kv/http/storeServer.ts"

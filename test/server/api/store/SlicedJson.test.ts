@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { KeyValue, OperationResult } from "../../../../src/layers/kv/v2/Operations.ts"
+import type { KeyValue, OperationResult } from "../../../../src/layers/kv/full-path/Operations.ts"
 import * as SlicedJson from "../../../../src/server/api/store/SlicedJson.ts"
 import { send } from "../../../layers/httpRequests.ts"
 import { base64, start } from "../../../layers/kv/http/storeServer.ts"

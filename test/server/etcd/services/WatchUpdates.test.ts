@@ -1,7 +1,7 @@
 /** The responses of a watch. */
 import { assert, it } from "@effect/vitest"
 import { Buffer } from "node:buffer"
-import { headerBytes, isLastFlag, kinds } from "../../../../src/layers/kv/v2/WatchFrames.ts"
+import { headerBytes, isLastFlag, kinds } from "../../../../src/layers/kv/full-path/WatchFrames.ts"
 import { WatchUpdates } from "../../../../src/server/etcd/services/WatchUpdates.ts"
 
 /** Encodes the deletion of a key. */

@@ -3,12 +3,12 @@
  * module passes that *part* of the transaction to the store.
  */
 import * as Effect from "effect/Effect"
+import { codecs, decoded, scopedRequest } from "../../../../layers/kv/full-path/Messages.ts"
+import type { Compare, Operation } from "../../../../layers/kv/full-path/Operations.ts"
+import { isScoped } from "../../../../layers/kv/full-path/Scoped.ts"
 import { asPart } from "../../../../layers/kv/machine/DatabasePart.ts"
 import { partProblem } from "../../../../layers/kv/machine/Validation.ts"
 import { unwrap } from "../../../../layers/kv/rights/Scope.ts"
-import { codecs, decoded, scopedRequest } from "../../../../layers/kv/v2/Messages.ts"
-import type { Compare, Operation } from "../../../../layers/kv/v2/Operations.ts"
-import { isScoped } from "../../../../layers/kv/v2/Scoped.ts"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../../services/StateMachine.ts"
 

@@ -17,7 +17,7 @@ import * as Store from "../../../../../src/features/KeyValueStore.ts"
 import { encodeCommand, replies } from "../../../../../src/features/sql/model/Messages.ts"
 import { Replica } from "../../../../../src/features/sql/server/Replica.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
-import { codecs } from "../../../../../src/layers/kv/v2/Messages.ts"
+import { codecs } from "../../../../../src/layers/kv/full-path/Messages.ts"
 import { type ApplyToStore, type Committed, StateMachine } from "../../../../../src/services/StateMachine.ts"
 import { failing } from "../../../../layers/storageDirectory.ts"
 

@@ -6,8 +6,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
-import { type BasicCommand, codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Operation } from "../../../../src/layers/kv/v2/Operations.ts"
+import { type BasicCommand, codecs } from "../../../../src/layers/kv/full-path/Messages.ts"
+import type { Operation } from "../../../../src/layers/kv/full-path/Operations.ts"
 import { all, bytes, get, make, one, put, range, remove, txn, write } from "../store/coordinated.ts"
 
 const longKey = "k".repeat(5000)

@@ -1,7 +1,7 @@
 /**
  * The messages of the coordination store, which servers of Titan 0.1.0 do not know: transactions,
  * leases, compaction and timelines. Each format declares a type and its encoding (`Encoding.ts`).
- * `v1/Commands.ts` has the messages of Titan 0.1.0, whose encoding stays the same.
+ * `fast-path/Commands.ts` has the messages of Titan 0.1.0, whose encoding stays the same.
  *
  * A *timeline* is the life of a cluster from its creation, restore or recovery up to the next
  * restore or recovery. In the grammar below, each number is the first byte of a message, its
@@ -16,8 +16,8 @@
  * watch   = 2 · WatchRequest        events: see `WatchFrames.ts`
  * ```
  *
- * The kind distinguishes these messages from those of Titan 0.1.0 (`v1/Wire.ts`), so servers of
- * that version refuse them.
+ * The kind distinguishes these messages from those of Titan 0.1.0 (`fast-path/Wire.ts`), so servers
+ * of that version refuse them.
  */
 import { isLocal, understood } from "../../../services/machine/encoding/Reply.ts"
 import { Pace, run, type Steps } from "../../../services/scheduling/SlicedWork.ts"

@@ -9,8 +9,8 @@ import {
   type StoreCommand,
   type StoreQuery,
   type StoreResult
-} from "../../../../src/layers/kv/v2/Messages.ts"
-import type { Operation } from "../../../../src/layers/kv/v2/Operations.ts"
+} from "../../../../src/layers/kv/full-path/Messages.ts"
+import type { Operation } from "../../../../src/layers/kv/full-path/Operations.ts"
 import { Pace, run } from "../../../../src/services/scheduling/SlicedWork.ts"
 import type { Codec } from "../../../../src/services/StateMachine.ts"
 

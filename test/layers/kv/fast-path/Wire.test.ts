@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
-import { codecs } from "../../../../src/layers/kv/v1/Wire.ts"
+import { codecs } from "../../../../src/layers/kv/fast-path/Wire.ts"
 import type { Codec } from "../../../../src/services/StateMachine.ts"
 
 const { answer, command, query, result } = codecs({

@@ -22,7 +22,7 @@ export const scoped = struct({
   prefixes: list(bytes),
   /** The request is denied if one of these leases exists and the token may not use it. */
   leases: list(positive),
-  /** A command, query or watch of the store, in the encoding of `v1` or `v2`. */
+  /** A command, query or watch of the store, in the encoding of `fast-path` or `full-path`. */
   request: bytes
 })
 export type Scoped = TypeOf<typeof scoped>
