@@ -10,6 +10,7 @@ import { isIP } from "node:net"
 import { join } from "node:path"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
+import * as PemText from "../../layers/wire/PemText.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
@@ -40,11 +41,15 @@ const writePair = (certificate: string, key: string, pair: Certificate.Pair): vo
   writeFileSync(certificate, pair.certificate, { mode: 0o600, flag: "wx" })
 }
 
+const readPem = (path: string): string => {
+  const text = TextFile.decode(readFileSync(path))
+  if (text === undefined) throw new Error(`${path}: ${PemText.notUtf8}`)
+  return text
+}
+
 const authorityIn = (directory: string, nowMs: number): Certificate.Pair => {
   const { ca, caKey } = filesIn(directory, "")
-  if (existsSync(ca) && existsSync(caKey)) {
-    return { certificate: TextFile.decode(readFileSync(ca)), key: TextFile.decode(readFileSync(caKey)) }
-  }
+  if (existsSync(ca) && existsSync(caKey)) return { certificate: readPem(ca), key: readPem(caKey) }
   const half = [ca, caKey].find(existsSync)
   if (half !== undefined) {
     throw new Error(

@@ -8,7 +8,6 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
-import * as TextFile from "../../layers/wire/TextFile.ts"
 import { MachineList, machinesPath } from "../../server/api/MachinesApi.ts"
 import { prefixes, safeRepeat } from "../../services/errors/OutcomePrefix.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
@@ -34,9 +33,7 @@ const readText = Effect.fnUntraced(function*({ file, payload }: Flags) {
     const problem = Client.argumentProblem(given)
     return problem === undefined ? given : yield* usageError(`the payload ${problem}; use --file`)
   }
-  const name = Option.getOrElse(file, () => given)
-  return TextFile.decodeStrictly(yield* InputFile.read(name, "the payload as JSON"))
-    ?? (yield* usageError(`${InputFile.describeFile(name)} is not text in UTF-8 or UTF-16`))
+  return yield* InputFile.readText(Option.getOrElse(file, () => given), "the payload as JSON")
 })
 
 /**

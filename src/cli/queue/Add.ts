@@ -16,7 +16,6 @@ import { CommandFailed, usageError } from "../ExitCodes.ts"
 import * as InputFile from "../text/InputFile.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as TextLines from "../text/TextLines.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
@@ -33,7 +32,7 @@ interface Flags extends PayloadFlags, Client.Flags {
   readonly wait: boolean
 }
 
-const notUtf8 = "some characters are not UTF-8. Save it as UTF-8, or encode other data as text, for example with base64"
+const notUtf8 = `${TextFile.notUtf8}, or encode other data as text, for example with base64`
 
 const advice = "Put single quotes around JSON, or add --text to send it as text"
 
@@ -70,7 +69,7 @@ export const readPayload = Effect.fnUntraced(function*(flags: PayloadFlags) {
     )
   }
   const name = InputFile.describeFile(file)
-  const text = TextFile.decodeStrictly(yield* InputFile.read(file, "the payload"))
+  const text = TextFile.decode(yield* InputFile.read(file, "the payload"))
   if (text === undefined) return yield* usageError(`${name}: ${notUtf8}`)
   if (text.trim() === "") return yield* usageError(`${name} is empty; expected the payload of a job`)
   return yield* Effect.mapError(Effect.fromResult(toJson(text, flags)), (reason) => usageError(`${name}: ${reason}`))
@@ -90,7 +89,7 @@ const readLines = Effect.fnUntraced(function*(flags: Flags) {
   const bytes = yield* InputFile.read(file, "a payload on each line")
   const lines: Array<Line> = []
   let number = 0
-  for (const text of TextLines.split(bytes)) {
+  for (const text of TextFile.lines(bytes)) {
     number++
     if (text?.trim() === "") continue
     const json = text === undefined ? Result.fail(notUtf8) : toJson(text.replace(/\r$/, ""), flags)

@@ -100,7 +100,7 @@ const reportWaiting = (cluster: Cluster, found: OtherCluster) => {
 }
 
 const check = Effect.fnUntraced(function*(values: Values) {
-  if (values.key !== undefined && PemText.textIn(values.key) !== undefined) {
+  if (values.key !== undefined && !PemText.isPath(values.key)) {
     return yield* invalid(
       "--tls-key: give the path of the file, not its content, because all users of a machine can read command lines"
     )

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
+import * as PemText from "../../layers/wire/PemText.ts"
 import * as SecretFile from "../../server/security/SecretFile.ts"
 import { type CommandFailed, invalidSettings, usageError } from "../ExitCodes.ts"
 import * as Sources from "./Sources.ts"
@@ -70,7 +71,7 @@ export const read = (given: Given): Effect.Effect<RaftClientHttp.Security, Comma
     const ownToken = yield* token(given)
     const ca = Option.isNone(given.ca)
       ? undefined
-      : yield* Effect.mapError(SecretFile.readPublic("--ca", given.ca.value), invalidSettings)
+      : yield* Effect.mapError(SecretFile.readPublic("--ca", given.ca.value, PemText.notUtf8), invalidSettings)
     if (ca !== undefined && !/-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/.test(ca)) {
       return yield* usageError(
         `--ca ${Option.getOrElse(given.ca, () => "")}: it contains no PEM certificate`

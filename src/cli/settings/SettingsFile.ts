@@ -35,17 +35,8 @@ const parseJson = (text: string): unknown => {
   return parsed
 }
 
-/**
- * Parses YAML. A file that has only comments gives no settings.
- *
- * `Yaml.parse` returns a `Result` in Effect 4.2, but in Effect 4.1 it returns the value itself and
- * throws errors. This function handles both. The type annotation on `parsed` causes a compile error
- * if the return type changes again.
- */
-const parseYaml = (text: string): unknown => {
-  const parsed: Result.Result<unknown, Error> = Yaml.parse(text)
-  return (Result.isResult(parsed) ? Result.getOrThrow(parsed) : parsed) ?? {}
-}
+/** Parses YAML. A file that has only comments gives no settings. */
+const parseYaml = (text: string): unknown => Result.getOrThrow(Yaml.parse(text)) ?? {}
 
 interface Format {
   readonly name: string
@@ -86,7 +77,6 @@ const quotesAdvice = ({ type }: Setting.Setting, value: unknown): string => {
 }
 
 const settingProblem = (key: string, value: unknown): string | undefined => {
-  if (inWords(value).includes("\ufffd")) return `${key}: contains characters that are not UTF-8; save the file as UTF-8`
   const setting = Setting.inFiles(key)
   if (setting !== undefined) {
     return setting.type.ofFile(value) === undefined
@@ -126,6 +116,10 @@ const parse = (path: string, text: string): Record<string, unknown> => {
 
 export const read = (path: string): Effect.Effect<SettingsFile, CommandFailed> =>
   Effect.try({
-    try: () => ({ path, settings: parse(path, TextFile.decode(readFileSync(path))) }),
+    try: () => {
+      const text = TextFile.decode(readFileSync(path))
+      if (text === undefined) throw new Error(TextFile.notUtf8)
+      return { path, settings: parse(path, text) }
+    },
     catch: (error) => usageError(`--config ${path}: ${error instanceof Error ? error.message : String(error)}`)
   })

@@ -150,7 +150,7 @@ const elsewhere = Effect.fnUntraced(function*<A>(setting: Setting.Setting, type:
     const value = yield* ofText(type, text, { setting, source: "variable", from: setting.variable })
     if (typeof value !== "string" || !value.endsWith("\r")) return value
     // The variable may hold a private key instead of a path, and the error must not print that.
-    const shown = PemText.textIn(text) === undefined ? text : "PEM text"
+    const shown = PemText.isPath(text) ? text : "PEM text"
     return yield* new CliError.InvalidValue({ option: setting.name, value: shown, expected: unixLines, kind: "flag" })
   }
   const inFile = file !== undefined && setting.key !== undefined && Object.hasOwn(file.settings, setting.key)

@@ -28,16 +28,22 @@ export const isDatabase = (input: Input): boolean => {
   return Buffer.from(first).toString("latin1") === "SQLite format 3\0"
 }
 
-/** Yields the statements that each chunk completes. Throws if the bytes are no text. */
+export class NotText extends Error {}
+
+/** Yields the statements that each chunk completes. Throws `NotText` unless the bytes are UTF-8. */
 export function* statementsOf(chunks: Iterable<Uint8Array>): Generator<ReadonlyArray<Piece>> {
-  let decoder: InstanceType<typeof TextDecoder> | undefined
+  const decoder = TextFile.makeDecoder()
+  const decode = (chunk: Uint8Array, hasMore: boolean): string => {
+    const text = decoder(chunk, hasMore)
+    if (text === undefined) throw new NotText(TextFile.notUtf8)
+    return text
+  }
   let rest = ""
   let linesBefore = 0
   const split = (text: string): Array<Piece> =>
     Array.from(piecesOf(text), (one) => ({ ...one, line: one.line + linesBefore }))
   for (const chunk of chunks) {
-    decoder ??= new TextDecoder(TextFile.detectEncoding(chunk), { fatal: true })
-    const text = rest + decoder.decode(chunk, { stream: true })
+    const text = rest + decode(chunk, true)
     // Split only whole lines, because a chunk may end in the middle of a SQL comment.
     const lines = text.slice(0, text.lastIndexOf("\n") + 1)
     const pieces = split(lines)
@@ -47,13 +53,13 @@ export function* statementsOf(chunks: Iterable<Uint8Array>): Generator<ReadonlyA
     rest = text.slice(end)
     yield pieces
   }
-  yield split(rest + (decoder?.decode() ?? ""))
+  yield split(rest + decode(new Uint8Array(), false))
 }
 
 /** Returns true if a text begins as the dumps of `sqlite3` and other tools do. */
 export const beginsLikeDump = (input: Input): boolean => {
   const [first = new Uint8Array()] = chunksOf(input, 64 << 10)
-  return /^(?:pragma|begin)$/.test(keywordOf(TextFile.decode(first)))
+  return /^(?:pragma|begin)$/.test(keywordOf(TextFile.makeDecoder()(first, true) ?? ""))
 }
 
 const framing =

@@ -14,7 +14,7 @@ import { openWith } from "../../features/sql/engine/UserFunctions.ts"
 import { ignoreSchemaErrors } from "../../features/sql/model/Sqlite.ts"
 import { codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
 import { controlOf, type Piece } from "../../features/sql/model/StatementSplitter.ts"
-import { messageOf, propertiesOf } from "../../support/Properties.ts"
+import { messageOf } from "../../support/Properties.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as DumpText from "./DumpText.ts"
 import { cannotRead, reading, refusal } from "./ImportErrors.ts"
@@ -163,7 +163,7 @@ export const load = Effect.fnUntraced(
     const read = Effect.try({
       try: () => batches.next(),
       catch: (error) =>
-        propertiesOf(error).code === "ERR_ENCODING_INVALID_ENCODED_DATA"
+        error instanceof DumpText.NotText
           ? usageError(
             `${file} is no SQLite file, and is not UTF-8; unpack it, save it as UTF-8, or import the file of its database`
           )

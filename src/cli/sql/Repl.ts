@@ -9,7 +9,7 @@ import { beginDeferred } from "../../features/sql/client/Transactions.ts"
 import type { Database, OpenTransaction } from "../../features/sql/Database.ts"
 import { codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
 import * as StatementSplitter from "../../features/sql/model/StatementSplitter.ts"
-import type * as Client from "../Client.ts"
+import * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"
 import * as ResultFormats from "./ResultFormats.ts"
 import type { Options } from "./Run.ts"
@@ -53,6 +53,9 @@ class Session {
   }
 
   #statement(sql: string): Effect.Effect<void, Client.Refusal> {
+    // `readline` replaces invalid bytes, which would silently change the statement.
+    const problem = Client.argumentProblem(sql)
+    if (problem !== undefined) return Effect.fail(usageError(`the statement ${problem}; set your terminal to UTF-8`))
     const control = StatementSplitter.controlOf(codeOf(sql))
     const { transaction } = this
     if (control === undefined) {

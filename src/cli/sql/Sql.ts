@@ -11,7 +11,6 @@ import { resolve } from "node:path"
 import * as Database from "../../features/sql/Database.ts"
 import { nameProblem } from "../../features/sql/model/Limits.ts"
 import { orUndefined } from "../../features/sql/model/Messages.ts"
-import * as TextFile from "../../layers/wire/TextFile.ts"
 import * as SqlJson from "../../server/api/sql/SqlJson.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
@@ -139,8 +138,7 @@ const readFile = Effect.fnUntraced(function*(file: string, input: DumpText.Input
   if (DumpText.isDatabase(bytes)) {
     return yield* usageError(`${name} is a SQLite database, not a text; use --import`)
   }
-  const text = TextFile.decodeStrictly(bytes)
-  return yield* text === undefined ? usageError(`${name} is not UTF-8; save it as UTF-8`) : Run.parse(text, name)
+  return yield* Run.parse(yield* InputFile.decode(file, bytes), name)
 })
 
 const connected = <A, E, R>(flags: Flags, use: (client: RaftClient["Service"]) => Effect.Effect<A, E, R>) =>

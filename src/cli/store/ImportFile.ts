@@ -2,9 +2,9 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Stdio from "effect/Stdio"
+import * as TextFile from "../../layers/wire/TextFile.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as InputFile from "../text/InputFile.ts"
-import * as TextLines from "../text/TextLines.ts"
 import * as ExportLine from "./ExportLine.ts"
 
 /** A key to write, with the number of its line. */
@@ -13,7 +13,7 @@ export interface Item extends ExportLine.Item {
 }
 
 const parseItem = (text: string | undefined, line: number): Result.Result<Item, string> => {
-  if (text === undefined) return Result.fail("some characters are not UTF-8; save the file as UTF-8")
+  if (text === undefined) return Result.fail(TextFile.notUtf8)
   return Result.map(ExportLine.parse(text), (item) => ({ ...item, line }))
 }
 
@@ -25,7 +25,7 @@ export const describeKey = ({ key }: Item): string =>
 export const parse = (bytes: Buffer): Result.Result<ReadonlyArray<Item>, string> => {
   const items = new Map<string, Item>()
   let line = 0
-  for (const text of TextLines.split(bytes)) {
+  for (const text of TextFile.lines(bytes)) {
     line++
     if (text?.trim() === "") continue
     const parsed = parseItem(text, line)

@@ -3,7 +3,6 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as TextFile from "../../layers/wire/TextFile.ts"
 import * as TxnFormat from "../../server/api/store/TxnFormat.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
 import * as Client from "../Client.ts"
@@ -12,9 +11,8 @@ import * as InputFile from "../text/InputFile.ts"
 import * as TxnResults from "./TxnResults.ts"
 
 const read = Effect.fnUntraced(function*(file: string) {
-  const text = TextFile.decodeStrictly(yield* InputFile.read(file, "a transaction as JSON"))
+  const text = yield* InputFile.readText(file, "a transaction as JSON")
   const name = InputFile.describeFile(file)
-  if (text === undefined) return yield* usageError(`${name} is not UTF-8; save it as UTF-8`)
   if (text.trim() === "") return yield* usageError(`${name} is empty; expected a transaction as JSON`)
   const parsed = Result.flatMap(JsonText.parse(text), TxnFormat.parse)
   return yield* Effect.mapError(Effect.fromResult(parsed), (problem) => usageError(`${name}: ${problem}`))

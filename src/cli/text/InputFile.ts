@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import { readFileSync } from "node:fs"
+import * as TextFile from "../../layers/wire/TextFile.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 const isStdin = (file: string): boolean => file === "-"
@@ -30,3 +31,15 @@ export const read = (file: string, content: string): Effect.Effect<Buffer, Comma
     ? Effect.fail(usageError(`expected ${content} on standard input; redirect a file to it, or give the name of one`))
     : fromStdin
 }
+
+/** Returns the text of a file's bytes. Fails unless they are text in UTF-8. */
+export const decode = (file: string, bytes: Uint8Array): Effect.Effect<string, CommandFailed> => {
+  const text = TextFile.decode(bytes)
+  return text === undefined
+    ? Effect.fail(usageError(`${describeFile(file)}: ${TextFile.notUtf8}`))
+    : Effect.succeed(text)
+}
+
+/** Reads the whole file as text. */
+export const readText = (file: string, content: string): Effect.Effect<string, CommandFailed, Stdio.Stdio> =>
+  Effect.flatMap(read(file, content), (bytes) => decode(file, bytes))

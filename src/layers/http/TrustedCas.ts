@@ -28,16 +28,14 @@ export const read = (given: string | Uint8Array): { readonly pem: string } | { r
   if (typeof given !== "string" && !(given instanceof Uint8Array)) {
     return { problem: "tls.ca must be PEM text or the path of a PEM file" }
   }
-  const text = given === "" ? "" : PemText.textIn(given)
-  if (text !== undefined) {
-    const problem = caProblem(text)
-    return problem === undefined ? { pem: text } : { problem: `tls.ca: ${problem}` }
-  }
-  const path = String(given)
+  const isPath = given !== "" && PemText.isPath(given)
+  const name = isPath ? `tls.ca: the file ${JSON.stringify(given)}` : "tls.ca"
   try {
-    const pem = TextFile.decode(readFileSync(path))
+    const content = isPath ? readFileSync(String(given)) : given
+    const pem = typeof content === "string" ? content : TextFile.decode(content)
+    if (pem === undefined) return { problem: `${name}: ${PemText.notUtf8}` }
     const problem = caProblem(pem)
-    return problem === undefined ? { pem } : { problem: `tls.ca: the file ${JSON.stringify(path)}: ${problem}` }
+    return problem === undefined ? { pem } : { problem: `${name}: ${problem}` }
   } catch (error) {
     return { problem: `tls.ca must be PEM text or the path of a PEM file, which cannot be read: ${describe(error)}` }
   }

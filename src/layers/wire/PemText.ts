@@ -2,10 +2,11 @@
 import * as TextFile from "./TextFile.ts"
 
 /**
- * Returns the text if an option is PEM text, and `undefined` if it is the path of a file. Bytes
- * count as PEM text, because JavaScript programs may pass a file's content despite the types.
+ * Returns false if an option is PEM text. Bytes count as PEM text, because JavaScript programs may
+ * pass a file's content despite the types.
  */
-export const textIn = (given: string | Uint8Array): string | undefined => {
-  if (typeof given !== "string") return TextFile.decode(given)
-  return given.includes("-----BEGIN ") ? given : undefined
-}
+export const isPath = (given: string | Uint8Array): boolean =>
+  typeof given === "string" && !given.includes("-----BEGIN ")
+
+/** The problem with a certificate or key that is not text. Often it has the binary format DER. */
+export const notUtf8 = `${TextFile.notUtf8}, or convert it from DER to PEM`

@@ -1,24 +1,39 @@
-/** Decodes text files in UTF-8, or in UTF-16 as PowerShell's `>` writes them. */
+/** Decodes the text files that users give Titan. They must be in UTF-8. */
+
+export const notUtf8 = "it is not text in UTF-8; save it as UTF-8"
+
+/** Decodes the next chunk of a file. `hasMore` allows the chunk to end within a character. */
+export type Decoder = (bytes: Uint8Array, hasMore?: boolean) => string | undefined
 
 /**
- * Returns the encoding of a file from its first two bytes, which may be a byte-order mark. Without
- * a mark, a zero among them means UTF-16, because the files that Titan reads begin with an ASCII
- * character.
+ * Returns a decoder for one file. The decoder drops a byte-order mark, and returns `undefined` for
+ * bytes that are not text in UTF-8.
  */
-export const detectEncoding = ([first, second]: Uint8Array): string => {
-  if (first === undefined || second === undefined) return "utf-8"
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le"
-  return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? "utf-16be" : "utf-8"
+export const makeDecoder = (): Decoder => {
+  const decoder = new TextDecoder("utf-8", { fatal: true })
+  return (bytes, hasMore = false) => {
+    try {
+      const text = decoder.decode(bytes, { stream: hasMore })
+      // UTF-16 without a byte-order mark can be valid UTF-8, but it has zero bytes.
+      return text.includes("\0") ? undefined : text
+    } catch {
+      return undefined
+    }
+  }
 }
 
-/** Returns the text without its byte-order mark. Invalid bytes become U+FFFD. */
-export const decode = (bytes: Uint8Array): string => new TextDecoder(detectEncoding(bytes)).decode(bytes)
+/** Returns the text of a whole file, or `undefined` if it is not text in UTF-8. */
+export const decode = (bytes: Uint8Array): string | undefined => makeDecoder()(bytes)
 
-/** Returns the text without its byte-order mark, or `undefined` if some bytes are invalid. */
-export const decodeStrictly = (bytes: Uint8Array, encoding = detectEncoding(bytes)): string | undefined => {
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
-  } catch {
-    return undefined
+/**
+ * Decodes the lines one by one, because the text of a whole file may exceed the maximum length of a
+ * JavaScript string.
+ */
+export function* lines(bytes: Buffer): Generator<string | undefined> {
+  for (let at = 0; at < bytes.length;) {
+    const lineFeed = bytes.indexOf(10, at)
+    const end = lineFeed === -1 ? bytes.length : lineFeed
+    yield decode(bytes.subarray(at, end))
+    at = end + 1
   }
 }

@@ -6,6 +6,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto"
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Tls from "../../layers/http/Tls.ts"
+import * as PemText from "../../layers/wire/PemText.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { invalid } from "../ServerError.ts"
 import { SettingNames } from "../settings/SettingNames.ts"
@@ -89,9 +90,9 @@ export const load = (files: Files, id: NodeId): Effect.Effect<Loaded, SettingsEr
       key: SecretFile.named(name("key"), files.key),
       ca: SecretFile.named(name("ca"), files.ca)
     }
-    const certificate = yield* SecretFile.readPublic(name("certificate"), files.certificate)
-    const key = yield* SecretFile.readSecret(name("key"), files.key)
-    const ca = yield* SecretFile.readPublic(name("ca"), files.ca)
+    const certificate = yield* SecretFile.readPublic(name("certificate"), files.certificate, PemText.notUtf8)
+    const key = yield* SecretFile.readSecret(name("key"), files.key, PemText.notUtf8)
+    const ca = yield* SecretFile.readPublic(name("ca"), files.ca, PemText.notUtf8)
     const chain = yield* parseCertificates(names.certificate, certificate)
     const cas = yield* parseCertificates(names.ca, ca)
     const [own] = chain

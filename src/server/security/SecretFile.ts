@@ -21,16 +21,21 @@ const reading = <A>(name: string, path: string, read: () => Promise<A>): Effect.
  * Names a setting and its file for an error message, such as "--tls-key key.pem". If `given` is PEM
  * text instead of a path, returns only `name`, because the text may be secret.
  */
-export const named = (name: string, given: string): string =>
-  PemText.textIn(given) === undefined ? `${name} ${given}` : name
+export const named = (name: string, given: string): string => PemText.isPath(given) ? `${name} ${given}` : name
 
-/** Reads a file that isn't secret. */
-export const readPublic = (name: string, given: string): Effect.Effect<string, SettingsError> => {
-  const text = PemText.textIn(given)
-  return text === undefined
-    ? reading(name, given, async () => TextFile.decode(await readFile(given)))
-    : Effect.succeed(text)
-}
+export const readBytes = (name: string, path: string): Effect.Effect<Buffer, SettingsError> =>
+  reading(name, path, () => readFile(path))
+
+/** Reads a file that isn't secret. `notUtf8` is the problem to report if it is not text. */
+export const readPublic = Effect.fnUntraced(function*(
+  name: string,
+  given: string,
+  notUtf8: string
+): Effect.fn.Return<string, SettingsError> {
+  const content = PemText.isPath(given) ? yield* readBytes(name, given) : given
+  const text = typeof content === "string" ? content : TextFile.decode(content)
+  return text ?? (yield* invalid(`${named(name, given)}: ${notUtf8}`))
+})
 
 /**
  * The permission bits that a secret file must not have: any access for others, and writing by its
@@ -61,11 +66,15 @@ export const exposureOf = Effect.fnUntraced(function*(
 })
 
 /** Reads a secret file. Refuses it if users other than its owner and group can read it. */
-export const readSecret = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
+export const readSecret = (
+  name: string,
+  path: string,
+  notUtf8: string = TextFile.notUtf8
+): Effect.Effect<Redacted.Redacted, SettingsError> =>
   Effect.gen(function*() {
-    const exposure = PemText.textIn(path) === undefined ? yield* exposureOf(name, path) : undefined
+    const exposure = PemText.isPath(path) ? yield* exposureOf(name, path) : undefined
     if (exposure !== undefined) return yield* invalid(exposure.problem)
-    return Redacted.make(yield* readPublic(name, path))
+    return Redacted.make(yield* readPublic(name, path, notUtf8))
   })
 
 /** Returns a text that changes when one of the files changes, including the target of a link. */

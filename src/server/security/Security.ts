@@ -17,6 +17,7 @@ import { isLoopbackAddress } from "../../layers/http/LoopbackAddress.ts"
 import * as TokenFile from "../../layers/http/TokenFile.ts"
 import * as Tokens from "../../layers/http/Tokens.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
+import * as TextFile from "../../layers/wire/TextFile.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { makeLogGate } from "../../services/observation/LogGate.ts"
 import type { Certificate } from "../../services/status/NodeStatus.ts"
@@ -166,7 +167,7 @@ const makeHandshakes = Effect.fnUntraced(function*(node: NodeId) {
 })
 
 const openTls = Effect.fnUntraced(function*(files: Certificates.Files, id: NodeId) {
-  const paths = [files.certificate, files.key, files.ca].filter((given) => PemText.textIn(given) === undefined)
+  const paths = [files.certificate, files.key, files.ca].filter(PemText.isPath)
   const seen = yield* SecretFile.fingerprint(paths)
   let current = yield* Certificates.load(files, id)
   const report = Certificates.makeReport(id)
@@ -218,9 +219,9 @@ const replacement = { schedule: Schedule.spaced(500), times: 6 }
  * through these states while it is replaced.
  */
 const readReplaced = (name: string, path: string) =>
-  Effect.all({ text: SecretFile.readPublic(name, path), exposure: SecretFile.exposureOf(name, path) }).pipe(
+  Effect.all({ bytes: SecretFile.readBytes(name, path), exposure: SecretFile.exposureOf(name, path) }).pipe(
     Effect.result,
-    Effect.repeat({ ...replacement, while: (read) => Result.isFailure(read) || read.success.text === "" }),
+    Effect.repeat({ ...replacement, while: (read) => Result.isFailure(read) || read.success.bytes.length === 0 }),
     Effect.flatMap(Effect.fromResult)
   )
 
@@ -235,10 +236,13 @@ const reloadTokens = Effect.fnUntraced(function*(
   inForce: ReadonlySet<Tokens.Entry>
 ): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
   const name = (yield* SettingNames)("tokens")
-  const { exposure, text } = yield* readReplaced(name, path)
-  const problems: Array<string> = []
-  const entries = parse(text, (problem) => problems.push(problem))
-  if ("problem" in entries) return yield* invalid(`${name} ${path}: ${entries.problem}`)
+  const { bytes, exposure } = yield* readReplaced(name, path)
+  // Decode each line by itself, so that a comment in another encoding locks nobody out.
+  const lines = [...TextFile.lines(bytes)]
+  const problems = lines.flatMap((line, i) => line === undefined ? [`line ${i + 1}: ${TextFile.notUtf8}`] : [])
+  const [undecodable] = problems
+  const entries = parse(lines.map((line) => line ?? "").join("\n"), (problem) => problems.push(problem))
+  if ("problem" in entries) return yield* invalid(`${name} ${path}: ${undecodable ?? entries.problem}`)
   const report = (what: string, problem: string): Effect.Effect<void> =>
     Effect.annotateLogs(Effect.logError(`${what}: correct it, or this server can't start again`), { path, problem })
   for (const problem of problems) yield* report("an invalid line of the tokens is ignored, and grants nothing", problem)

@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
-import * as TextFile from "../../../src/layers/wire/TextFile.ts"
 import * as Rights from "../../../src/services/machine/interface/Rights.ts"
 import * as Titan from "../titan.ts"
 
@@ -14,15 +13,13 @@ const create = (path: string, ...args: ReadonlyArray<string>) =>
 const only = (...rights: ReadonlyArray<string>) => rights.flatMap((right) => ["--only", right])
 
 const rightsIn = (bytes: Uint8Array) => {
-  const entries = Tokens.parse(TextFile.decode(bytes))
+  const entries = Tokens.parse(new TextDecoder().decode(bytes))
   return "problem" in entries ? entries.problem : entries.map(({ rights }) => rights?.map(Rights.format).join(" "))
 }
 
 const encodings: Readonly<Record<string, (text: string) => Buffer>> = {
   "UTF-8": (text) => Buffer.from(text),
-  "UTF-8 with a BOM": (text) => Buffer.from(`\uFEFF${text}`),
-  "UTF-16 LE": (text) => Buffer.from(`\uFEFF${text}`, "utf16le"),
-  "UTF-16 BE": (text) => Buffer.from(`\uFEFF${text}`, "utf16le").swap16()
+  "UTF-8 with a BOM": (text) => Buffer.from(`\uFEFF${text}`)
 }
 
 describe("titan token new --only", () => {

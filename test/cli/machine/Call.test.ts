@@ -31,7 +31,7 @@ it.live("an operator lists and calls procedures at any server", () =>
 
     const file = join(root, "payload.json")
     const pin = "\u001b[2J\u009b"
-    writeFileSync(file, `\ufeff${JSON.stringify({ at: "2020-05-01", pin, box: {} })}\r\n`, "utf16le")
+    writeFileSync(file, `\ufeff${JSON.stringify({ at: "2020-05-01", pin, box: {} })}\r\n`)
     const echo = yield* titan("call", "shop", "Größe / Echo", "--file", file)
     assert.deepStrictEqual(JSON.parse(echo.stdout), { year: 2020, pin, count: "1" })
     assert.notMatch(echo.stdout.replaceAll("\n", ""), /\p{Cc}/u)

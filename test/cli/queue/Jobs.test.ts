@@ -27,7 +27,7 @@ describe("titan queue", () => {
       assert.strictEqual(yield* shown("add emails hello --id ada --json"), "{\"id\":\"ada\",\"isNew\":false}")
       const file = join(directory, "jobs.txt")
       // As Windows saves text.
-      writeFileSync(file, Buffer.from("\ufeff{\"to\":\"ben\"}\r\n\r\nhello\r\n", "utf16le"))
+      writeFileSync(file, "\ufeff{\"to\":\"ben\"}\r\n\r\nhello\r\n")
       for (let i = 0; i < 2; i++) {
         assert.strictEqual(yield* shown("add emails --lines --id import --delay 1h --file", file), "import-1\nimport-3")
       }

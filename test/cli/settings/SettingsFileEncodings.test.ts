@@ -16,14 +16,9 @@ const contents = {
   json: JSON.stringify({ id: "n1", peers: [peer], "data-dir": "./größe", sessions: "5", "lease-reads": "true" })
 }
 
-const utf16be = (text: string) => Buffer.from(text, "utf16le").swap16()
-
 const encodings: Readonly<Record<string, (text: string) => Uint8Array>> = {
   "UTF-8": (text) => Buffer.from(text),
   "UTF-8 with a byte-order mark": (text) => Buffer.from(`\ufeff${text}`),
-  "UTF-16 as PowerShell writes it": (text) => Buffer.from(`\ufeff${text}`, "utf16le"),
-  "big-endian UTF-16": (text) => utf16be(`\ufeff${text}`),
-  "UTF-16 without a byte-order mark": (text) => Buffer.from(text, "utf16le"),
   "lines that end with CRLF": (text) => Buffer.from(text.replaceAll("\n", "\r\n"))
 }
 
@@ -53,14 +48,6 @@ describe("a settings file", () => {
         assert.match(stdout, /^lease-reads = true /m)
       }
     }))
-
-  it.live("is refused if a value is in another encoding, and the error names the setting", () =>
-    Effect.gen(function*() {
-      const path = yield* file("titan.toml", Buffer.from(contents.toml, "latin1"))
-      const { code, stderr } = yield* run(["serve", "--print-config", "--config", path])
-      assert.strictEqual(code, 2)
-      assert.include(stderr, "data-dir: contains characters that are not UTF-8; save the file as UTF-8")
-    }))
 })
 
 describe("variables from an environment file", () => {
@@ -88,13 +75,13 @@ describe("variables from an environment file", () => {
 })
 
 describe("a token and a CA", () => {
-  it.live("are read from a file in UTF-16; a CA file without a certificate is refused", () =>
+  it.live("may have a byte-order mark; a CA file without a certificate is refused", () =>
     Effect.gen(function*() {
       const status = ["status", "--timeout-ms", "1", "--endpoint", "http://127.0.0.1:1"]
-      const token = yield* file("token", Buffer.from("\ufefftitan_abc\r\n", "utf16le"))
+      const token = yield* file("token", Buffer.from("\ufefftitan_abc\r\n"))
       // Exit code 4: the command has read the file, and no server answers.
       assert.strictEqual((yield* run([...status, "--token-file", token])).code, 4)
-      const ca = yield* file("ca.der", Buffer.of(0x30, 0x82, 0x01, 0x0a))
+      const ca = yield* file("ca.pem", Buffer.from("no certificate"))
       const refused = yield* run([...status, "--ca", ca])
       assert.strictEqual(refused.code, 2)
       assert.include(refused.stderr, `--ca ${ca}: it contains no PEM certificate`)

@@ -7,15 +7,16 @@ const text = `-- a; comment\r\nbegin; /* long;\n comment */ insert into t values
 create trigger a after insert on t begin\nselect 1;\nend; -- it's done\n\ncommit`
 
 describe("a dump", () => {
-  it.each(["utf8", "utf16le"] as const)(
-    "in %s has the same statements and lines wherever its chunks end",
-    (encoding) => {
-      const bytes = Buffer.from(`\ufeff${text}`, encoding)
-      for (let size = 2; size <= bytes.length; size++) {
-        assert.deepStrictEqual([...statementsOf(chunksOf(bytes, size))].flat(), split(text))
-      }
+  it("has the same statements and lines wherever its chunks end", () => {
+    const bytes = Buffer.from(`\ufeff${text}`)
+    for (let size = 1; size <= bytes.length; size++) {
+      assert.deepStrictEqual([...statementsOf(chunksOf(bytes, size))].flat(), split(text))
     }
-  )
+  })
+
+  it("is refused if it ends within a character", () => {
+    assert.throws(() => [...statementsOf([Buffer.from("select 1; -- é").subarray(0, -1)])], /save it as UTF-8/)
+  })
 
   it.each([
     ["INSERT INTO t VALUES('select ?')", true],

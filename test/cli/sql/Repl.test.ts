@@ -10,7 +10,7 @@ import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientH
 import { start } from "./shopServer.ts"
 
 /** Types each text when the prompt shows, and then Ctrl-D. Returns what was printed. */
-const typed = Effect.fnUntraced(function*(texts: ReadonlyArray<string>) {
+const typed = Effect.fnUntraced(function*(texts: ReadonlyArray<string | Buffer>) {
   const terminal = { input: new PassThrough(), output: new PassThrough() }
   const prompts = yield* Queue.unbounded<string>()
   terminal.output.on("data", (text) => String(text).endsWith("> ") && Queue.offerUnsafe(prompts, String(text)))
@@ -37,6 +37,7 @@ describe("the prompt of titan sql", { tags: "slow" }, () => {
           "insert into t values (1); insert into t values (5);\r",
           "commit;\r",
           "begin; insert into t values (2); select count(*) as n from t; rollback;\r",
+          Buffer.from("insert into t values ('é');\r", "latin1"),
           ".tables\r",
           ".schema T\r",
           ".nothing\r",
@@ -49,6 +50,7 @@ describe("the prompt of titan sql", { tags: "slow" }, () => {
       assert.deepStrictEqual(stdout, ["n\n2", "t", "CREATE TABLE t\n(v unique);"])
       assert.deepStrictEqual(stderr, [
         "error: not applied: UNIQUE constraint failed: t.v",
+        "error: the statement is not valid UTF-8, or contains the character U+FFFD, which looks the same; set your terminal to UTF-8",
         "error: there is no command .nothing; see .help",
         "error: there is no command \\dt; see .help",
         "the open transaction was rolled back"

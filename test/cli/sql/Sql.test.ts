@@ -33,8 +33,8 @@ describe("titan sql", () => {
   it.live("runs all statements of a file or none", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start
-      const run = (text: string, encoding: BufferEncoding = "utf8") => {
-        writeFileSync(path("a.sql"), `\ufeff${text.replaceAll("\n", "\r\n")}`, encoding)
+      const run = (text: string) => {
+        writeFileSync(path("a.sql"), `\ufeff${text.replaceAll("\n", "\r\n")}`)
         return sql("--file", path("a.sql"), "--csv")
       }
       const schema = "create table t (v unique);\ncreate trigger more after insert on t begin\nselect 1;\nend;\n"
@@ -43,7 +43,7 @@ describe("titan sql", () => {
         stderr: "titan: not applied: line 5: UNIQUE constraint failed: t.v"
       })
       assert.deepInclude(yield* run(`begin;\n${schema}`), { code: 2 })
-      const done = yield* run(`begin;\n${schema}insert into t values ('é;');\ncommit;\nselect * from t`, "utf16le")
+      const done = yield* run(`begin;\n${schema}insert into t values ('é;');\ncommit;\nselect * from t`)
       assert.deepInclude(done, { code: 0, stdout: "v\né;" })
       const dump = "create table c (p references t (v));\ninsert into c values (2); -- first\ninsert into t values (2);"
       assert.deepInclude(yield* run(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${dump}\nCOMMIT;`), { code: 0 })

@@ -25,20 +25,9 @@ describe("a file for titan import", () => {
     {
       encoding: "UTF-8 with a byte-order mark and CRLF",
       bytes: Buffer.from(`\ufeff${lines.replaceAll("\n", "\r\n")}`)
-    },
-    { encoding: "UTF-16 as PowerShell writes it", bytes: Buffer.from(`\ufeff${lines}`, "utf16le") },
-    { encoding: "UTF-16 without a byte-order mark", bytes: Buffer.from(lines, "utf16le") },
-    { encoding: "big-endian UTF-16", bytes: Buffer.from(`\ufeff${lines}`, "utf16le").swap16() }
+    }
   ])("is read in $encoding", ({ bytes }) => {
     assert.deepStrictEqual(parse(bytes), Result.succeed(items))
-  })
-
-  it("may have characters whose UTF-16 contains the bytes of a line break", () => {
-    // U+0A00 and U+010A have the byte 10 as one half.
-    const text = "{\"key\":\"a\",\"text\":\"\u0a00\u010a\u0a0a\"}\n"
-    for (const bytes of [Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()]) {
-      assert.deepStrictEqual(Result.getOrThrow(parse(bytes))[0]?.value, "\u0a00\u010a\u0a0a")
-    }
   })
 
   it("may have the items of titan list --json, and says which keys belonged to a lease", () => {
@@ -51,7 +40,7 @@ describe("a file for titan import", () => {
   it("is refused if a line is invalid, and the message has its number", () => {
     const good = "{\"key\":\"a\",\"text\":\"b\"}\n"
     const cases: ReadonlyArray<readonly [text: string | Buffer, problem: RegExp]> = [
-      [Buffer.from(`${good}{"key":"é","text":"b"}`, "latin1"), /^line 2: some characters are not UTF-8/],
+      [Buffer.from(`${good}{"key":"é","text":"b"}`, "latin1"), /^line 2: it is not text in UTF-8/],
       [`${good}{"key":"b","te`, /^line 2: not valid JSON/],
       ["{\n  \"key\": \"a\"\n}", /^line 1: not valid JSON.*Each line needs one complete JSON object/],
       [`[${good.trim()}]`, /^line 1: Expected object.*Each line needs one complete JSON object/],

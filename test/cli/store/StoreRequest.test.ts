@@ -89,7 +89,7 @@ describe("with a server", () => {
         else: [{ get: { key: "a" } }]
       }
       const file = join(yield* Titan.directory, "txn.json")
-      writeFileSync(file, `\ufeff${JSON.stringify(create)}\r\n`, "utf16le")
+      writeFileSync(file, `\ufeff${JSON.stringify(create)}\r\n`)
       assert.match((yield* titan("txn", file)).stdout, /^revision \d+\n1\. written$/)
       const second = yield* txn(JSON.stringify(create))
       assertFails(second, 3, "a condition in compare does not hold")

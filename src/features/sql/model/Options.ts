@@ -25,7 +25,7 @@ export interface DatabaseOptions {
    * order of the names.
    *
    * A relative path begins at the working directory. A directory has files such as `001-shop.sql`,
-   * `002-prices/migration.sql` or `002-prices/up.sql`, in UTF-8 or UTF-16. Titan ignores
+   * `002-prices/migration.sql` or `002-prices/up.sql`, in UTF-8. Titan ignores
    * `*.down.sql`, and the text after `-- migrate:down`, `-- +goose Down` or `-- +migrate Down`.
    *
    * 2 sorts before 10. A new file that sorts before applied ones runs with a warning. A file

@@ -37,7 +37,8 @@ export const read = (
  */
 export const readFile = (path: string): { readonly text: string } | { readonly problem: string } => {
   try {
-    const text = TextFile.decode(process.getBuiltinModule("node:fs").readFileSync(path)).trim()
+    const text = TextFile.decode(process.getBuiltinModule("node:fs").readFileSync(path))?.trim()
+    if (text === undefined) return { problem: "its file is not text in UTF-8; save it as UTF-8" }
     return /^[!-~]+$/.test(text) ? { text } : { problem: "its file must hold one token, and nothing else" }
   } catch (error) {
     return {

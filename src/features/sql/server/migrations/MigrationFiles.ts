@@ -37,8 +37,8 @@ const sortKey = (name: string): string => `${name.replaceAll(/\d+/g, (digits) =>
 export const isBefore = (first: string, second: string): boolean => sortKey(first) < sortKey(second)
 
 const readText = (path: string): string => {
-  const text = TextFile.decodeStrictly(readFileSync(path))
-  if (text === undefined || text.includes("\0")) throw new Error(`${path} is no text in UTF-8; save it as UTF-8`)
+  const text = TextFile.decode(readFileSync(path))
+  if (text === undefined) throw new Error(`${path}: ${TextFile.notUtf8}`)
   // Convert a file whose lines end with only a carriage return. SQLite ends a `--` comment only at
   // a line feed, so it would ignore all the text after the first comment.
   return text.includes("\n") ? text : text.replaceAll("\r", "\n")

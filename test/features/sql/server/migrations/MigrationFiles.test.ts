@@ -49,13 +49,13 @@ describe("the migrations of a directory", () => {
       assert.deepStrictEqual(read(pathToFileURL(root)), read(root))
     }))
 
-  it.live("have the same checksum in every encoding and with both line endings", () =>
+  it.live("have the same checksum with a byte-order mark, and with both line endings", () =>
     Effect.gen(function*() {
       const text = "select 'é';\nselect 2;"
       const windows = `\ufeff${text.replaceAll("\n", "\r\n")}\r\n`
-      const root = yield* withFiles({ "1.sql": text, "2.sql": windows, "3.sql": Buffer.from(windows, "utf16le") })
+      const root = yield* withFiles({ "1.sql": text, "2.sql": windows })
       const all = [...read(root), ...read({ a: windows })]
-      assert.deepStrictEqual(all.map(({ script }) => script.slice(0, 10)), Array(4).fill("select 'é'"))
+      assert.deepStrictEqual(all.map(({ script }) => script.slice(0, 10)), Array(3).fill("select 'é'"))
       assert.strictEqual(new Set(all.map(({ checksum }) => checksum)).size, 1)
       assert.notStrictEqual(read({ a: text.replace("2", "3") })[0]?.checksum, all[0]?.checksum)
     }))
@@ -63,7 +63,7 @@ describe("the migrations of a directory", () => {
   it.live("are refused with their path if they are no text, or share a name", () =>
     Effect.gen(function*() {
       const latin = yield* withFiles({ "1.sql": Buffer.from("select 'é'", "latin1") })
-      assert.throws(() => read(latin), /1\.sql is no text in UTF-8/)
+      assert.throws(() => read(latin), /1\.sql: it is not text in UTF-8/)
       assert.throws(() => read(join(latin, "1.sql")), /1\.sql is no directory/)
       const twice = yield* withFiles({ "1.sql": "a", "1/migration.sql": "b" })
       assert.throws(() => read(twice), /have the same name/)
