@@ -5,7 +5,6 @@
  * @since 0.5.0
  */
 export * as Configuration from "./domain/Configuration.ts"
-export * as Invariants from "./domain/Invariants.ts"
 export * as Settings from "./domain/Settings.ts"
 export * as Step from "./domain/Step.ts"
 export * as ClientHttp from "./layers/client-protocol/ClientHttp.ts"

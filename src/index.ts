@@ -38,7 +38,6 @@ export * as StateMachine from "./services/StateMachine.ts"
 
 export * as Configuration from "./domain/Configuration.ts"
 export * as Settings from "./domain/Settings.ts"
-export * as KeyValueProtocol from "./features/KeyValueProtocol.ts"
 export * as KeyValueStore from "./features/KeyValueStore.ts"
 export * as ClientHttp from "./layers/client-protocol/ClientHttp.ts"
 export * as Tokens from "./layers/http/Tokens.ts"
@@ -54,7 +53,6 @@ export * as RaftNode from "./services/RaftNode.ts"
 
 // ---- For your own Layers and drivers
 
-export * as Invariants from "./domain/Invariants.ts"
 export * as Step from "./domain/Step.ts"
 export * as Archive from "./features/archive/Archive.ts"
 export * as Codecs from "./layers/wire/Codecs.ts"

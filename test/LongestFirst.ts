@@ -11,7 +11,7 @@ const longest = [
 ]
 
 /** Most other long files are in these folders. */
-const longFolders = ["test/processes/", "test/releases/", "test/simulation/", "test/testing/"]
+const longFolders = ["test/processes/", "test/simulation/", "test/testing/"]
 
 const rankOf = ({ moduleId }: TestSpecification): number => {
   if (longest.some((path) => moduleId.endsWith(path))) return 0

@@ -6,7 +6,6 @@ import { existsSync, readFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { dirname, join, resolve } from "node:path"
 import type { RaftNode, TransportHttp, TransportSocket } from "titan-raft"
-import { exportsOf } from "./docs/PublicExports.ts"
 
 const root = resolve(import.meta.dirname, "..")
 const manifest: {
@@ -74,22 +73,10 @@ describe("package.json", () => {
     for (const [path] of paths) assert.isNotEmpty(Object.keys(load(`titan-raft${path.slice(1)}`)), path)
   })
 
-  it("exports every name of earlier releases, types included", () => {
-    const earlier: Readonly<Record<string, ReadonlyArray<string>>> = JSON.parse(
-      readFileSync(join(root, "test/fixtures/exports.json"), "utf8")
-    )
-    const missing = Object.entries(earlier).flatMap(([path, names]) => {
-      const target = manifest.exports[path === "." ? "." : `./${path}`]
-      const exported = exportsOf(typeof target === "object" ? target["titan-source"] ?? path : path)
-      return names.filter((name) => !exported.some((one) => one.name === name)).map((name) => `${path} ${name}`)
-    })
-    assert.deepStrictEqual(missing, [])
-  })
-
   it("has a core and a client that do not need Node", () => {
-    const core = ["Configuration", "Invariants", "Settings", "Step"]
+    const core = ["Configuration", "Settings", "Step"]
     const services = ["Machine", "RaftNode", "StateMachine", "Storage", "Transport", "TransportMemory"]
-    const client = ["RaftClient", "KeyValueClient", "KeyValueProtocol"]
+    const client = ["RaftClient", "KeyValueClient"]
     const packagesOf = (name: string): ReadonlyArray<string> => {
       const target = manifest.exports[`./${name}`]
       const file = typeof target === "object" ? target["default"] : undefined

@@ -118,6 +118,7 @@ export default defineConfig({
         ["Changes of machines", "/reference/machine-changes"],
         ["Sorted maps", "/reference/sorted-map"],
         ["Test clusters", "/reference/test-clusters"],
+        ["Further calls", "/reference/modules"],
         ["Settings", "/reference/settings"],
         ["Rules of commands", "/reference/cli"],
         ["All commands", "/api/commands"],

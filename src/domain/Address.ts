@@ -15,3 +15,6 @@ export const addressProblem = (address: string): string | undefined => {
   return `${address} is where a server may listen, but other servers cannot call it there: use the name or IP address at which they reach it, such as `
     + "http://10.0.0.1:7101"
 }
+
+/** Maximum number of characters in a server's address. */
+export const addressCharactersMax = 2048

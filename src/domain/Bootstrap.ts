@@ -80,7 +80,7 @@
  * snapshot meanwhile, so it computes the same shift again after a crash.
  */
 import * as Compaction from "./Compaction.ts"
-import * as Configuration from "./Configuration.ts"
+import * as ConfigurationHistory from "./ConfigurationHistory.ts"
 import { type EntryId, type LogIndex, noop } from "./Entry.ts"
 import * as Log from "./Log.ts"
 import { isBeginning, isLeader, isRecovering, type LeaderState, mustMove, type NodeState } from "./NodeState.ts"
@@ -175,7 +175,7 @@ const begin = (state: LeaderState, snapshot: Snapshot, turn: Turn.Turn): NodeSta
     commitIndex: last.index,
     snapshot,
     unsnapshottedBytes: 0,
-    configuration: Configuration.beginning({ index: last.index, configuration: state.configuration.latest }),
+    configuration: ConfigurationHistory.beginning({ index: last.index, configuration: state.configuration.latest }),
     role: { ...state.role, progress, termStartIndex, pendingReads, uncommittedBytes: 0 }
   }
   // Followers reject this entry, because they lack the entries before it. Their rejection makes the

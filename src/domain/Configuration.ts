@@ -4,12 +4,12 @@
  *
  * @since 0.1.0
  */
-import { addressProblem } from "./Address.ts"
+import { addressCharactersMax } from "./Address.ts"
 import { type Configuration, configurationBytes } from "./ConfigurationData.ts"
 import { isNodeId, type NodeId, nodeIdRule } from "./NodeId.ts"
 
 export type { Configuration } from "./ConfigurationData.ts"
-export { appended, at, beginning, compacted, type InForce, type Situated, truncated } from "./ConfigurationHistory.ts"
+export { at, type InForce, type Situated } from "./ConfigurationHistory.ts"
 export type { NodeId } from "./NodeId.ts"
 
 type Given = Pick<Configuration, "voters"> & Partial<Configuration>
@@ -118,11 +118,10 @@ export const isUnknown = (configuration: Configuration): boolean => configuratio
  * ```ts
  * import { Configuration } from "titan-raft"
  *
- * const before = Configuration.ofVoters(["n1", "n2", "n3"])
- * const during = Configuration.joint(before, Configuration.ofVoters(["n3", "n4", "n5"]))
+ * const during = Configuration.make({ voters: ["n3", "n4", "n5"], outgoing: ["n1", "n2", "n3"] })
  *
  * Configuration.isJoint(during) // => true
- * Configuration.isJoint(Configuration.left(during)) // => false
+ * Configuration.isJoint(Configuration.ofVoters(during.voters)) // => false
  * ```
  *
  * @category predicates
@@ -196,14 +195,6 @@ export const isMember = (configuration: Configuration, id: NodeId): boolean => m
  * names as fit into one message.
  */
 const bytesMax = 1 << 19
-
-/**
- * Maximum number of characters in a server's address.
- *
- * @category constants
- * @since 0.1.0
- */
-export const addressCharactersMax = 2048
 
 /**
  * Matches an unpaired surrogate. Encoding as UTF-8 replaces it by another character, so a
@@ -287,40 +278,6 @@ export const isSame = (a: Configuration, b: Configuration): boolean =>
     && a.addresses.size === b.addresses.size
     && [...a.addresses].every(([id, address]) => b.addresses.get(id) === address))
 
-/** Removes the addresses of servers that are not members. */
-const pruned = (configuration: Configuration): Configuration => {
-  const all = members(configuration)
-  const addresses = new Map([...configuration.addresses].filter(([id]) => all.includes(id)))
-  return { ...configuration, addresses }
-}
-
-/**
- * Returns C_new, which follows C_old,new (paper §6): the same configuration without the outgoing
- * voters.
- *
- * **Example** (The end of a replacement)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const during = Configuration.make({ voters: ["n2", "n3"], outgoing: ["n1", "n2"] })
- *
- * Configuration.members(Configuration.left(during)) // => ["n2", "n3"]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
-export const left = (joint: Configuration): Configuration => pruned({ ...joint, outgoing: [] })
-
-/**
- * Maximum number of changes that a client can request at once.
- *
- * @category constants
- * @since 0.1.0
- */
-export const changesMax = 64
-
 /**
  * One requested change to the members of a cluster.
  *
@@ -351,135 +308,3 @@ export type Change =
   | { readonly _tag: "Promote"; readonly id: NodeId }
   | { readonly _tag: "Demote"; readonly id: NodeId }
   | { readonly _tag: "Remove"; readonly id: NodeId }
-
-const without = (ids: ReadonlyArray<NodeId>, id: NodeId): ReadonlyArray<NodeId> => ids.filter((one) => one !== id)
-
-const having = (ids: ReadonlyArray<NodeId>, id: NodeId): ReadonlyArray<NodeId> => ids.includes(id) ? ids : [...ids, id]
-
-const withAdded = (before: Configuration, { address, becomes, id }: Extract<Change, { _tag: "Add" }>) => {
-  const known = before.addresses.get(id)
-  const problem = address === undefined || address === known ? undefined : addressProblem(address)
-  if (problem !== undefined) return problem
-  if (address !== undefined && known !== undefined && known !== address) {
-    return `${id} is a member already, at ${known}: two members never share an id, so give a new one an id of its own, or remove ${id} first. If ${id} itself has moved, start it there with its data `
-      + `and its new URL (--peer ${id}=${address}), and the cluster takes that over by itself`
-  }
-  const isVoter = before.voters.includes(id)
-  return {
-    ...before,
-    learners: isVoter ? before.learners : having(before.learners, id),
-    // Adding a learner again as a learner cancels its promotion.
-    joining: becomes === "Voter" && !isVoter ? having(before.joining, id) : without(before.joining, id),
-    addresses: address === undefined ? before.addresses : new Map(before.addresses).set(id, address)
-  }
-}
-
-const changed = (before: Configuration, change: Change): Configuration | string => {
-  const { id } = change
-  const { joining, learners, voters } = before
-  switch (change._tag) {
-    case "Add":
-      return withAdded(before, change)
-    case "Promote":
-      if (voters.includes(id)) return before
-      return learners.includes(id)
-        ? { ...before, voters: [...voters, id], learners: without(learners, id), joining: without(joining, id) }
-        : `${id} is no member: add it first`
-    case "Demote":
-      if (learners.includes(id)) return { ...before, joining: without(joining, id) }
-      return voters.includes(id)
-        ? { ...before, voters: without(voters, id), learners: [...learners, id] }
-        : `${id} is no member`
-    case "Remove":
-      return pruned({
-        ...before,
-        voters: without(voters, id),
-        learners: without(learners, id),
-        joining: without(joining, id)
-      })
-    default:
-      return change satisfies never
-  }
-}
-
-/**
- * Applies the changes, in order, to a configuration that is not joint. Returns the result, or a
- * sentence that explains why it is not valid.
- *
- * **Example** (Replace a server)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const before = Configuration.make({ voters: ["n1", "n2", "n3"], learners: ["n4"] })
- * const next = Configuration.after(before, [{ _tag: "Promote", id: "n4" }, { _tag: "Remove", id: "n2" }])
- *
- * typeof next === "string" ? next : next.voters // => ["n1", "n3", "n4"]
- * Configuration.after(before, [{ _tag: "Promote", id: "n5" }]) // => "n5 is no member: add it first"
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
-export const after = (before: Configuration, changes: ReadonlyArray<Change>): Configuration | string => {
-  let next = before
-  const ids = changes.map(({ id }) => id)
-  const twice = ids.find((id, i) => ids.indexOf(id) !== i)
-  // Refuse two changes of one id. Removing an id and adding it again brings in a different server.
-  // If both happened in one step, the cluster could not tell the new server's disk from the old
-  // one's.
-  if (twice !== undefined) return `${twice} is changed twice at once: make one change after the other`
-  for (const change of changes) {
-    const made = changed(next, change)
-    if (typeof made === "string") return made
-    next = made
-  }
-  return isSame(next, before) ? before : problem(next) ?? next
-}
-
-/**
- * Returns how many voters differ between two configurations.
- *
- * **Details**
- *
- * A simple change adds or removes at most one voter (thesis §4.1). A larger change requires joint
- * consensus.
- *
- * **Example** (Remove a voter, and replace one)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const before = Configuration.ofVoters(["n1", "n2", "n3"])
- *
- * Configuration.votersMoved(before, Configuration.ofVoters(["n1", "n2"])) // => 1
- * Configuration.votersMoved(before, Configuration.ofVoters(["n1", "n2", "n4"])) // => 2
- * ```
- *
- * @category getters
- * @since 0.1.0
- */
-export const votersMoved = (before: Configuration, next: Configuration): number =>
-  before.voters.filter((id) => !next.voters.includes(id)).length
-  + next.voters.filter((id) => !before.voters.includes(id)).length
-
-/**
- * Returns C_old,new (paper §6): `next`, with the voters of `before` as a second group that must
- * agree. The result keeps the addresses of those outgoing voters.
- *
- * **Example** (Move a cluster from one voter to another)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const during = Configuration.joint(Configuration.ofVoters(["n1"]), Configuration.ofVoters(["n2"]))
- *
- * during.voters // => ["n2"]
- * during.outgoing // => ["n1"]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
-export const joint = (before: Configuration, next: Configuration): Configuration =>
-  pruned({ ...next, outgoing: before.voters, addresses: new Map([...before.addresses, ...next.addresses]) })

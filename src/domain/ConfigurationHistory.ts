@@ -49,63 +49,16 @@ const inForce = (first: Situated, rest: ReadonlyArray<Situated>): InForce => {
 /**
  * Returns the history of a log without any configuration entry: `first` is in force from its start
  * on.
- *
- * **Example** (A new cluster)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const known = Configuration.beginning({ index: 0, configuration: Configuration.ofVoters(["n1"]) })
- *
- * known.latest.voters // => ["n1"]
- * ```
- *
- * @category constructors
- * @since 0.1.0
  */
 export const beginning = (first: Situated): InForce => inForce(first, [])
 
 const rest = ({ along }: InForce): ReadonlyArray<Situated> => along.slice(1)
 
-/**
- * Adds the configurations of appended entries. The last one is in force at once.
- *
- * **Example** (In force before it is committed)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const known = Configuration.beginning({ index: 0, configuration: Configuration.ofVoters(["n1"]) })
- * const added = Configuration.appended(known, [{ index: 7, configuration: Configuration.ofVoters(["n1", "n2"]) }])
- *
- * added.latest.voters // => ["n1", "n2"]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
+/** Adds the configurations of appended entries. The last one is in force at once. */
 export const appended = (known: InForce, added: ReadonlyArray<Situated>): InForce =>
   added.length === 0 ? known : inForce(known.along[0], [...rest(known), ...added])
 
-/**
- * Removes the configurations after `lastIndex`, because the log was cut there.
- *
- * **Example** (A change that a new leader has replaced)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const known = Configuration.appended(
- *   Configuration.beginning({ index: 0, configuration: Configuration.ofVoters(["n1"]) }),
- *   [{ index: 7, configuration: Configuration.ofVoters(["n1", "n2"]) }]
- * )
- *
- * Configuration.truncated(known, 6).latest.voters // => ["n1"]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
+/** Removes the configurations after `lastIndex`, because the log was cut there. */
 export const truncated = (known: InForce, lastIndex: LogIndex): InForce =>
   known.along.length === 1 || known.latestIndex <= lastIndex
     ? known
@@ -114,18 +67,12 @@ export const truncated = (known: InForce, lastIndex: LogIndex): InForce =>
 /**
  * Returns the configuration in force at `index`, which must not be before the log's start.
  *
- * **Example** (Before and after a change)
+ * **Example** (The members that a snapshot records)
  *
  * ```ts
- * import { Configuration } from "titan-raft"
+ * import { Configuration, type Step } from "titan-raft"
  *
- * const known = Configuration.appended(
- *   Configuration.beginning({ index: 0, configuration: Configuration.ofVoters(["n1"]) }),
- *   [{ index: 7, configuration: Configuration.ofVoters(["n1", "n2"]) }]
- * )
- *
- * Configuration.at(known, 6).configuration.voters // => ["n1"]
- * Configuration.at(known, 8).index // => 7
+ * const membersAt = (state: Step.NodeState, index: number) => Configuration.at(state.configuration, index).configuration
  * ```
  *
  * @category getters
@@ -137,24 +84,6 @@ export const at = ({ along }: InForce, index: LogIndex): Situated => {
   return found
 }
 
-/**
- * Removes the configurations that no longer matter once the log begins after `index`.
- *
- * **Example** (A snapshot replaces the first ten entries)
- *
- * ```ts
- * import { Configuration } from "titan-raft"
- *
- * const known = Configuration.appended(
- *   Configuration.beginning({ index: 0, configuration: Configuration.ofVoters(["n1"]) }),
- *   [{ index: 7, configuration: Configuration.ofVoters(["n1", "n2"]) }]
- * )
- *
- * Configuration.compacted(known, 10).along.map(({ index }) => index) // => [7]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
+/** Removes the configurations that no longer matter once the log begins after `index`. */
 export const compacted = (known: InForce, index: LogIndex): InForce =>
   inForce(at(known, index), rest(known).filter((situated) => situated.index > index))

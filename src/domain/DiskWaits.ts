@@ -13,7 +13,16 @@ import type { NodeId } from "./NodeId.ts"
 import { isLeader, type LeaderState, type NodeState } from "./NodeState.ts"
 import * as Quorum from "./Quorum.ts"
 import type { DiskWait, SlowSpell } from "./Role.ts"
-import { diskStallMs } from "./Settings.ts"
+import type { Settings } from "./Settings.ts"
+
+/**
+ * Returns how long one write may take before the disk counts as stalled, in milliseconds. A leader
+ * then steps down if its followers have committed entries without it.
+ *
+ * The limit is twice the longest election timeout. A change of leader takes about one election
+ * timeout, so it costs less than such a stall.
+ */
+export const diskStallMs = ({ electionTimeoutMsMax }: Settings): number => 2 * electionTimeoutMsMax
 
 /** A write to the log counts as slow if it takes longer than this. */
 export const slowWriteMs = 100

@@ -93,7 +93,7 @@ export type Event =
    * milliseconds (`AdaptiveTimeouts.ts`).
    */
   | { readonly _tag: "GraceChanged"; readonly graceMs: number }
-  /** One write to the disk has taken longer than `Settings.diskStallMs`. */
+  /** One write to the disk has taken longer than `DiskWaits.diskStallMs`. */
   | { readonly _tag: "DiskStalled" }
   /**
    * The state machine has worked on one batch or query for too long (`ApplyMonitor` has the limit).

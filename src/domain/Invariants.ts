@@ -2,11 +2,10 @@
  * Properties of every state of a server, and of every step between two states. Tests and
  * simulations check them on every step. Each violation is reported as a string that names what does
  * not hold: a rule of `docs/PROOF.md`, or a property of the Raft paper's Figure 3.
- *
- * @since 0.1.0
  */
 import type { Command, Send } from "./Command.ts"
-import { type Configuration, isJoint, isMember, votersMoved } from "./Configuration.ts"
+import { type Configuration, isJoint, isMember } from "./Configuration.ts"
+import { votersMoved } from "./ConfigurationChanges.ts"
 import { memoryBytes } from "./Entry.ts"
 import * as Levels from "./Levels.ts"
 import * as Log from "./Log.ts"
@@ -26,14 +25,9 @@ import { hasForgotten } from "./Progress.ts"
  * Reports that the algorithm or a peer has broken a guarantee that must always hold. The node
  * stops, because continuing could do harm.
  *
- * **Details**
- *
  * The effect `halted` of the `RaftNode` dies with this error, and `property` says what does not
  * hold. The likely cause is a server that has forgotten its votes or acknowledged entries, because
  * it runs on an emptied disk or on an old copy of its own disk. Replace that server.
- *
- * @category errors
- * @since 0.1.0
  */
 export class BrokenPromise extends Error {
   override readonly name = "BrokenPromise"
@@ -47,22 +41,8 @@ export class BrokenPromise extends Error {
 /**
  * Creates the error for a property that does not hold.
  *
- * **When to use**
- *
  * Use it if you replace or wrap the Raft algorithm through `RaftNode.Core`. Throwing the error from
  * that code stops the node.
- *
- * **Example** (The error message)
- *
- * ```ts
- * import { Invariants } from "titan-raft"
- *
- * const error = Invariants.broken("Log Matching", "n1 and n2 differ at index 7")
- * error.message // => "Log Matching does not hold: n1 and n2 differ at index 7"
- * ```
- *
- * @category constructors
- * @since 0.1.0
  */
 export const broken = (property: string, detail: string): BrokenPromise => new BrokenPromise(property, detail)
 
@@ -83,18 +63,7 @@ const checkThat = (findings: Findings, holds: boolean, property: string, id: Nod
 /**
  * Returns every property that does not hold for `state`, or an empty list if all hold.
  *
- * **Example** (Check the states that a test has recorded)
- *
- * ```ts
- * import { checkState } from "titan-raft/Invariants"
- * import type { NodeState } from "titan-raft/Step"
- *
- * const findings = (states: ReadonlyArray<NodeState>) => states.flatMap((state) => checkState(state))
- * ```
- *
  * @see `RaftNode.Core`, where a check of every step belongs
- * @category validation
- * @since 0.1.0
  */
 export const checkState = (state: NodeState): ReadonlyArray<string> => {
   const found: Findings = []
@@ -219,21 +188,6 @@ const isAllowed = (before: Configuration, next: Configuration): boolean => {
 /**
  * Returns every property that does not hold between two states, or for the commands between them.
  * The list is empty if all hold.
- *
- * **Example** (Check a step)
- *
- * ```ts
- * import { checkStep } from "titan-raft/Invariants"
- * import { type Event, type NodeState, step } from "titan-raft/Step"
- *
- * const findings = (before: NodeState, event: Event, nowMs: number) => {
- *   const { commands, state } = step(before, event, nowMs)
- *   return checkStep(before, state, commands)
- * }
- * ```
- *
- * @category validation
- * @since 0.1.0
  */
 export const checkStep = (
   before: NodeState,

@@ -15,6 +15,7 @@
 import * as AddressChange from "./AddressChange.ts"
 import type { Impossible, Refusal } from "./Command.ts"
 import * as Configuration from "./Configuration.ts"
+import * as ConfigurationChanges from "./ConfigurationChanges.ts"
 import * as DiskWaits from "./DiskWaits.ts"
 import type { Entry } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
@@ -174,7 +175,7 @@ export const preview = (
 ): { readonly next: Configuration.Configuration } | { readonly refusal: Refusal } => {
   if (!isLeader(state)) return { refusal: { _tag: "NotLeader", leaderId: knownLeader(state) } }
   const { latest } = state.configuration
-  const next = Configuration.after(latest, changes)
+  const next = ConfigurationChanges.after(latest, changes)
   if (typeof next === "string") return { refusal: impossible("Invalid", next) }
   // The requested change is already in progress. Asking for it twice is allowed (rule M3).
   if (next === latest && isReconfiguring(state)) return { next }
@@ -276,7 +277,7 @@ const nextToAppend = (
   latest: Configuration.Configuration,
   next: Configuration.Configuration
 ): Configuration.Configuration =>
-  Configuration.votersMoved(latest, next) <= 1 ? next : Configuration.joint(latest, next)
+  ConfigurationChanges.votersMoved(latest, next) <= 1 ? next : ConfigurationChanges.joint(latest, next)
 
 /**
  * Appends a configuration, which is in force from then on. The limit for uncommitted bytes does not
@@ -311,7 +312,7 @@ export const onProgress = (state: LeaderState, from: NodeId, turn: Turn.Turn): N
     // Stay in the joint configuration during a leadership transfer, because the successor stands
     // for election with the log that it had when it got `TimeoutNow` (rule M7). The next leader
     // leaves the joint configuration.
-    return role.transfer === undefined ? append(current, Configuration.left(latest), turn) : current
+    return role.transfer === undefined ? append(current, ConfigurationChanges.left(latest), turn) : current
   }
   for (const requestId of role.reconfiguring) turn.commands.push({ _tag: "Complete", requestId })
   const done: LeaderState = role.reconfiguring.length === 0
@@ -392,7 +393,7 @@ const promote = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   if (latest.joining.length === 0 || notNow(state) !== undefined || !Replacements.mayAddVoter(state)) return state
   const ready = Replacements.candidates(state).find((id) => hasCaughtUp(state, id, turn.nowMs))
   if (ready === undefined) return state
-  const next = Configuration.after(latest, [{ _tag: "Promote", id: ready }])
+  const next = ConfigurationChanges.after(latest, [{ _tag: "Promote", id: ready }])
   if (typeof next === "string" || quorumLost(state, next, turn.nowMs) !== undefined) return state
   return append(state, next, turn)
 }

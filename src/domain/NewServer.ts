@@ -4,6 +4,7 @@
  * empty one.
  */
 import * as Configuration from "./Configuration.ts"
+import * as ConfigurationHistory from "./ConfigurationHistory.ts"
 import { type NodeState, withElectionDeadline } from "./NodeState.ts"
 import type * as Turn from "./Turn.ts"
 
@@ -23,6 +24,6 @@ export const onBegins = (state: NodeState, first: Configuration.Configuration, t
   const { latest } = state.configuration
   const configuration = Configuration.isSame(latest, first)
     ? state.configuration
-    : Configuration.beginning({ index: 0, configuration: first })
+    : ConfigurationHistory.beginning({ index: 0, configuration: first })
   return withElectionDeadline({ ...state, awaitsBeginning: false, configuration }, turn.nowMs)
 }

@@ -19,3 +19,6 @@ const pattern = /^[A-Za-z0-9._-]{1,64}$/
 
 /** Returns true if `text` can name a server. Example: `isNodeId("n1")`. */
 export const isNodeId = (text: string): boolean => pattern.test(text)
+
+/** Returns true if `text` has the form of a disk id: 32 lowercase hexadecimal digits. */
+export const isDiskId = (text: string): boolean => /^[0-9a-f]{32}$/.test(text)

@@ -4,6 +4,7 @@
  * to its own disk (thesis §10.2.1).
  */
 import * as Configuration from "./Configuration.ts"
+import * as ConfigurationHistory from "./ConfigurationHistory.ts"
 import { type Entry, type LogIndex, memoryBytes, sizeBytes, type Term } from "./Entry.ts"
 import { broken } from "./Invariants.ts"
 import * as Log from "./Log.ts"
@@ -40,7 +41,7 @@ export const appendAndReplicate = (
     role: { ...state.role, uncommittedBytes: state.role.uncommittedBytes + added, announceMs: Infinity }
   }
   if (configurations.length > 0) {
-    const changed = { ...next, configuration: Configuration.appended(state.configuration, configurations) }
+    const changed = { ...next, configuration: ConfigurationHistory.appended(state.configuration, configurations) }
     next = withNewcomers(changed, state.configuration.latest, turn)
   }
   for (const peer of followerIds(next)) next = replicateTo(next, peer, turn)

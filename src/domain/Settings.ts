@@ -141,28 +141,6 @@ export interface Settings {
 }
 
 /**
- * Returns how long one write may take before the disk counts as stalled, in milliseconds. A leader
- * then steps down if its followers have committed entries without it.
- *
- * **Details**
- *
- * The limit is twice the longest election timeout. A change of leader takes about one election
- * timeout, so it costs less than such a stall.
- *
- * **Example** (With the defaults)
- *
- * ```ts
- * import { Settings } from "titan-raft"
- *
- * Settings.diskStallMs(Settings.defaults) // => 600
- * ```
- *
- * @category getters
- * @since 0.1.0
- */
-export const diskStallMs = ({ electionTimeoutMsMax }: Settings): number => 2 * electionTimeoutMsMax
-
-/**
  * The largest message that every transport must carry, in bytes.
  *
  * **Details**
@@ -278,25 +256,8 @@ const replacementProblems = (s: Required<Settings>, nameOf: (name: keyof Setting
 /**
  * Returns every reason why these settings cannot work, with the values that conflict. The list is
  * empty if they can work.
- *
- * **When to use**
- *
- * Use it for complete settings. `make` also adds the defaults to incomplete ones. Pass `nameOf` if
- * the messages should call the settings by other names, such as command-line flags.
- *
- * **Example** (A limit that allows no members)
- *
- * ```ts
- * import { Settings } from "titan-raft"
- *
- * Settings.problems(Settings.defaults) // => []
- * Settings.problems({ ...Settings.defaults, membersMax: 0 }) // => ["membersMax must be a whole number above 0, but is 0"]
- * ```
- *
- * @category validation
- * @since 0.1.0
  */
-export const problems = (
+const problems = (
   settings: Settings,
   nameOf: (setting: keyof Settings) => string = (setting) => setting
 ): ReadonlyArray<string> => {

@@ -24,7 +24,7 @@ import * as Configuration from "./Configuration.ts"
 import * as DiskWaits from "./DiskWaits.ts"
 import * as Divergence from "./Divergence.ts"
 import * as Election from "./Election.ts"
-import type { Entry, LogIndex, Term } from "./Entry.ts"
+import type { Entry, LogIndex } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
 import { broken } from "./Invariants.ts"
@@ -34,7 +34,15 @@ import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
-import { committedConfiguration, hasDiverged, isBeginning, isLeader, knownLeader, type NodeState } from "./NodeState.ts"
+import {
+  committedConfiguration,
+  hasDiverged,
+  isBeginning,
+  isBelievable,
+  isLeader,
+  knownLeader,
+  type NodeState
+} from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"
@@ -220,31 +228,6 @@ const onRead = (state: NodeState, { by, requestIds }: EventOf<"Read">, turn: Tur
       return by satisfies never
   }
 }
-
-/**
- * The largest term jump that a server accepts. No cluster holds 2³² elections while a server is
- * away, so a higher term is damaged data. Terms never decrease, so adopting such a term could leave
- * too few for later elections.
- */
-const termJumpMax = 2 ** 32
-
-/**
- * Returns true if a message can have this term. A term that is more than 2³² above the server's own
- * is damaged data, and the server ignores the message.
- *
- * **Example** (Find damaged messages)
- *
- * ```ts
- * import { type Event, isBelievable, type NodeState } from "titan-raft/Step"
- *
- * const isDamaged = (state: NodeState, event: Event) =>
- *   event._tag === "Received" && !isBelievable(state, event.message.term)
- * ```
- *
- * @category predicates
- * @since 0.1.0
- */
-export const isBelievable = (state: NodeState, term: Term): boolean => term <= state.term + termJumpMax
 
 /**
  * Handles a snapshot that could not be written. The leader of a new cluster can take no requests

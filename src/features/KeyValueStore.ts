@@ -22,47 +22,12 @@ import { plainWords, type WordsFor } from "../services/machine/interface/Machine
 import { combine } from "../services/named-machines/Combined.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
 import { defaultOf } from "../services/options/MemoryLimits.ts"
-import { StateMachine, type Typed } from "../services/StateMachine.ts"
+import { StateMachine } from "../services/StateMachine.ts"
 import { databaseOf } from "../services/status/MachineStatus.ts"
 import * as ByteSize from "../support/ByteSize.ts"
-import type * as Protocol from "./KeyValueProtocol.ts"
 import { queues } from "./queue/server/QueueExtension.ts"
 
 export type { Machines } from "../layers/kv/machine/NamedLayers.ts"
-
-/**
- * The default limit on the history, which holds the past changes of keys, in bytes.
- *
- * @category constants
- * @since 0.2.0
- */
-export const historyBytesMaxDefault = 64 << 20
-
-/**
- * Creates an empty store with typed commands and queries.
- *
- * **When to use**
- *
- * Use to try commands without a cluster, or as part of a larger state machine.
- *
- * **Example** (Applying a command and answering a query)
- *
- * ```ts
- * import { KeyValueStore } from "titan-raft"
- *
- * const store = KeyValueStore.make()
- * const at = { term: 1, index: 5 }
- *
- * store.apply({ _tag: "Put", key: "a", value: Uint8Array.of(7) }, at) // => { _tag: "Written", revision: 5 }
- * store.respond({ _tag: "Get", key: "b" }) // => { _tag: "Missing", revision: 5 }
- * ```
- *
- * @see {@link layer} for the state machine of a node
- * @category constructors
- * @since 0.1.0
- */
-export const make = (): Typed<Protocol.Command, Protocol.Result, Protocol.Query, Protocol.Answer> =>
-  Machine.textMachine(new LocalStore(historyBytesMaxDefault))
 
 /**
  * Limits on the memory of a server's store.

@@ -4,6 +4,7 @@ import type { Settings } from "../domain/Settings.ts"
 import type { Limits, Machines } from "../features/KeyValueStore.ts"
 import { machinePrefix } from "../features/sql/model/Limits.ts"
 import { keyBytesMax } from "../layers/kv/model/Limits.ts"
+import { defaults } from "../services/node/NodeOptions.ts"
 import * as RaftNode from "../services/RaftNode.ts"
 import * as ByteSize from "../support/ByteSize.ts"
 import { messageOf } from "../support/Properties.ts"
@@ -36,7 +37,7 @@ const commandOverheadBytes = 256
  */
 const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
   valueBytesMax === undefined
-    ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
+    ? commandBytesMax ?? defaults.commandBytesMax
     : valueBytesMax + keyBytesMax + commandOverheadBytes
 
 export const nodeOptions = (options: Options): NodeOptions => ({

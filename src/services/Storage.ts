@@ -78,23 +78,6 @@ ErrorIdentity.share({ StorageError })
 export type DiskId = string
 
 /**
- * Returns true if `text` has the form of a disk id: 32 lowercase hexadecimal digits.
- *
- * **Example** (Only lowercase digits are valid)
- *
- * ```ts
- * import { Storage } from "titan-raft"
- *
- * Storage.isDiskId("0123456789abcdef0123456789abcdef") // => true
- * Storage.isDiskId("0123456789ABCDEF0123456789ABCDEF") // => false
- * ```
- *
- * @category predicates
- * @since 0.1.0
- */
-export const isDiskId = (text: string): boolean => /^[0-9a-f]{32}$/.test(text)
-
-/**
  * The owner and the id of a storage, which are fixed when it is created.
  *
  * @category models

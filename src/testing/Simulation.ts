@@ -171,9 +171,9 @@ const huntOne = (workload: Workload, seed: number, options: Omit<HuntOptions, "s
  * **Example** (The key-value store on two seeds)
  *
  * ```ts
- * import { KeyValueWorkload, Simulation } from "titan-raft/testing"
+ * import { MachinesWorkload, Simulation } from "titan-raft/testing"
  *
- * const { failure, runs } = Simulation.hunt(KeyValueWorkload.workload, {
+ * const { failure, runs } = Simulation.hunt(MachinesWorkload.workloadOf({}), {
  *   seeds: [1, 2],
  *   overrides: { size: 3, faultyMs: 1000 }
  * })
@@ -214,28 +214,10 @@ const explainViolation = ({ plan, violation }: Run.Report, workload: Workload): 
 /**
  * Reduces a failing run to fewer faults and operator actions that still break the same property.
  *
- * **Details**
- *
  * Leaves out half of them at a time, then quarters, down to single ones (delta debugging; Zeller
  * 1999). `hunt` and `check` do this by themselves.
- *
- * **Example** (A failure that needs no faults)
- *
- * ```ts
- * import { KeyValueWorkload, Run, Simulation, Swarm, type Workload } from "titan-raft/testing"
- *
- * const failing: Workload.Workload = {
- *   start: (options) => ({ ...KeyValueWorkload.workload.start(options), findings: () => ["Example: always fails"] })
- * }
- * const report = Run.run(Swarm.plan(1, { size: 1, faultyMs: 100 }), failing)
- *
- * Simulation.shrink(report, failing).plan.faults // => []
- * ```
- *
- * @category running
- * @since 0.1.0
  */
-export const shrink = (failing: Run.Report, workload: Workload): Run.Report => {
+const shrink = (failing: Run.Report, workload: Workload): Run.Report => {
   if (failing.violation === undefined) return failing
   return shrunk(failing, Swarm.numbersOf(failing.plan), (fewer) => {
     const report = Run.run(Swarm.keeping(failing.plan, fewer), workload)
@@ -270,13 +252,10 @@ const eventLines = (trace: ReadonlyArray<string>, lines: number): ReadonlyArray<
  * **Example** (Printing the failure that a hunt found)
  *
  * ```ts
- * import { KeyValueWorkload, Simulation } from "titan-raft/testing"
+ * import { Simulation } from "titan-raft/testing"
  *
- * const { failure } = Simulation.hunt(KeyValueWorkload.workload, { seeds: [1], overrides: { size: 1, faultyMs: 100 } })
- *
- * if (failure !== undefined) {
+ * const print = (failure: Simulation.Failure) =>
  *   console.log(Simulation.format(failure, { replay: `node hunt.ts ${failure.seed} ${failure.keep.join(",")}` }))
- * }
  * ```
  *
  * @category converting
@@ -321,18 +300,13 @@ export const format = (
  * of its own in `node_modules/.cache/titan-raft`, or in the system's temporary directory outside of
  * a package.
  *
- * **Example** (A picture beside the report)
+ * **Example** (A picture of the failure that a hunt found)
  *
  * ```ts
- * import { KeyValueWorkload, Simulation } from "titan-raft/testing"
+ * import { Simulation } from "titan-raft/testing"
  *
- * const { failure } = Simulation.hunt(KeyValueWorkload.workload, { seeds: [1], overrides: { size: 1, faultyMs: 100 } })
- *
- * if (failure !== undefined) {
- *   const replay = `node hunt.ts ${failure.seed} ${failure.keep.join(",")}`
- *   console.log(Simulation.format(failure, { replay }))
- *   console.log(Simulation.writePicture(failure, { replay, file: "failure.html" }))
- * }
+ * const draw = (failure: Simulation.Failure) =>
+ *   console.log(Simulation.writePicture(failure, { replay: `node hunt.ts ${failure.seed}`, file: "failure.html" }))
  * ```
  *
  * @category converting

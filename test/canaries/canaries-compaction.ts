@@ -37,8 +37,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M2",
     bug: "the configuration of an installed snapshot does not take effect",
     file: "src/domain/Compaction.ts",
-    find: ": Configuration.beginning({ index: last.index, configuration: known(follower, snapshot) })",
-    replace: ": Configuration.beginning({ index: last.index, configuration: follower.configuration.latest })",
+    find: ": ConfigurationHistory.beginning({ index: last.index, configuration: known(follower, snapshot) })",
+    replace: ": ConfigurationHistory.beginning({ index: last.index, configuration: follower.configuration.latest })",
     caughtBy: "tests",
     tests: [install],
     property: /its configuration in force \(rule M2\)/
@@ -58,8 +58,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M2",
     bug: "after a restart, the log starts with the configuration of a later snapshot",
     file: "src/domain/NodeState.ts",
-    find: "Configuration.beginning({ index: prev.index, configuration: options.configuration })",
-    replace: "Configuration.beginning({ index: prev.index, configuration: snapshot.configuration })",
+    find: "ConfigurationHistory.beginning({ index: prev.index, configuration: options.configuration })",
+    replace: "ConfigurationHistory.beginning({ index: prev.index, configuration: snapshot.configuration })",
     caughtBy: "simulation",
     property: /^the configuration is a function of snapshot and log \(M2\)/
   },

@@ -9,6 +9,7 @@ const learners = "test/domain/MembershipLearners.test.ts"
 const quorum = "src/domain/Quorum.ts"
 const core = "src/domain/Membership.ts"
 const configuration = "src/domain/Configuration.ts"
+const changes = "src/domain/ConfigurationChanges.ts"
 
 const reachedFind = "return outgoing.length === 0 ? reached : Math.min(reached, reachedBy(outgoing, valueOf))"
 const tallyFind = `  if (outgoing.length === 0 || outcome === "lost") return outcome`
@@ -142,7 +143,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M4l",
     rule: "M4",
     bug: "a joint configuration ends with the old voters instead of the new ones",
-    file: configuration,
+    file: changes,
     find: "pruned({ ...joint, outgoing: [] })",
     replace: "pruned({ ...joint, voters: joint.outgoing, learners: [], joining: [], outgoing: [] })",
     caughtBy: "simulation",
@@ -156,7 +157,7 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/Replication.ts",
     find: "  Quorum.reachedByQuorum(\n    state.configuration.latest,\n    (id) => id === state.id ? nowMs",
     replace:
-      "  Quorum.reachedByQuorum(\n    Configuration.left(state.configuration.latest),\n    (id) => id === state.id ? nowMs",
+      "  Quorum.reachedByQuorum(\n    { ...state.configuration.latest, outgoing: [] },\n    (id) => id === state.id ? nowMs",
     caughtBy: "tests",
     tests: ["test/domain/MembershipInterrupted.test.ts"],
     property: /a leader that hears the new majority alone gives up/
@@ -191,7 +192,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find:
       "    case \"RequestPreVoteResponse\":\n      return !Configuration.isMember(state.configuration.latest, from)",
     replace:
-      "    case \"RequestPreVoteResponse\":\n      return !Configuration.isMember(Configuration.left(state.configuration.latest), from)",
+      "    case \"RequestPreVoteResponse\":\n      return !Configuration.isMember({ ...state.configuration.latest, outgoing: [] }, from)",
     caughtBy: "simulation",
     clients: "joint",
     property: /^(?:the votes of a majority win an election|Liveness|a higher term is adopted)/

@@ -265,8 +265,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M7",
     bug: "a joint configuration ends during a transfer, so the successor's log lacks an entry that others have",
     file: "src/domain/Membership.ts",
-    find: "return role.transfer === undefined ? append(current, Configuration.left(latest), turn) : current",
-    replace: "return append(current, Configuration.left(latest), turn)",
+    find: "return role.transfer === undefined ? append(current, ConfigurationChanges.left(latest), turn) : current",
+    replace: "return append(current, ConfigurationChanges.left(latest), turn)",
     caughtBy: "tests",
     tests: ["test/domain/MembershipInterrupted.test.ts"],
     property: /leadership is handed to a voter of the new configuration/

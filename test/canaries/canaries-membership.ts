@@ -6,6 +6,7 @@ import type { Canary } from "./canaries.ts"
 
 const membership = "test/domain/Membership.test.ts"
 const configuration = "src/domain/Configuration.ts"
+const changes = "src/domain/ConfigurationChanges.ts"
 const core = "src/domain/Membership.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -44,7 +45,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M2",
     bug: "a follower that truncates its log keeps a configuration that it has removed",
     file: "src/domain/Replication.ts",
-    find: "Configuration.truncated(state.configuration, lastKept),",
+    find: "ConfigurationHistory.truncated(state.configuration, lastKept),",
     replace: "state.configuration,",
     caughtBy: "simulation",
     property: /^(?:the configuration is a function|a configuration after the log's start)/
@@ -64,7 +65,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M2",
     bug: "a leader does not use a new configuration when it appends it",
     file: "src/domain/Pipeline.ts",
-    find: "configuration: Configuration.appended(state.configuration, configurations)",
+    find: "configuration: ConfigurationHistory.appended(state.configuration, configurations)",
     replace: "configuration: state.configuration",
     caughtBy: "simulation",
     property: /^(?:the configuration is a function|a configuration is in force on append)/
@@ -155,8 +156,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M3",
     bug: "two voters change at once without joint consensus",
     file: core,
-    find: "Configuration.votersMoved(latest, next) <= 1",
-    replace: "Configuration.votersMoved(latest, next) <= 2",
+    find: "ConfigurationChanges.votersMoved(latest, next) <= 1",
+    replace: "ConfigurationChanges.votersMoved(latest, next) <= 2",
     caughtBy: "simulation",
     property: /^one voter moves at a time, or all jointly/
   },
@@ -164,7 +165,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3d",
     rule: "M3",
     bug: "replacing a voter counts as one change instead of two",
-    file: configuration,
+    file: changes,
     find: "  before.voters.filter((id) => !next.voters.includes(id)).length\n  + next",
     replace: "  next",
     caughtBy: "simulation",
@@ -185,7 +186,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3f",
     rule: "M3",
     bug: "a repeated request for a pending change is refused",
-    file: configuration,
+    file: changes,
     find: "return isSame(next, before) ? before : problem(next) ?? next",
     replace: "return problem(next) ?? { ...next }",
     caughtBy: "tests",
@@ -196,7 +197,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3g",
     rule: "M3",
     bug: "an existing member is added a second time",
-    file: configuration,
+    file: changes,
     find: "learners: isVoter ? before.learners : having(before.learners, id),",
     replace: "learners: having(before.learners, id),",
     caughtBy: "tests",
@@ -207,7 +208,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3h",
     rule: "M3",
     bug: "a removed learner is still marked to become a voter",
-    file: configuration,
+    file: changes,
     find: "learners: without(learners, id),\n        joining: without(joining, id)\n      })",
     replace: "learners: without(learners, id)\n      })",
     caughtBy: "tests",
@@ -218,7 +219,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3i",
     rule: "M3",
     bug: "a demoted voter is removed from the cluster",
-    file: configuration,
+    file: changes,
     find: "{ ...before, voters: without(voters, id), learners: [...learners, id] }",
     replace: "pruned({ ...before, voters: without(voters, id) })",
     caughtBy: "simulation",
@@ -239,7 +240,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3k",
     rule: "M3",
     bug: "a second server at another address can get an existing id",
-    file: configuration,
+    file: changes,
     find: "if (address !== undefined && known !== undefined && known !== address) {",
     replace: "if (address === \"\") {",
     caughtBy: "tests",
@@ -250,7 +251,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3l",
     rule: "M3",
     bug: "a joint configuration keeps the address of a learner that it removes",
-    file: configuration,
+    file: changes,
     find:
       "  pruned({ ...next, outgoing: before.voters, addresses: new Map([...before.addresses, ...next.addresses]) })",
     replace: "  ({ ...next, outgoing: before.voters, addresses: new Map([...before.addresses, ...next.addresses]) })",
@@ -273,7 +274,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "M3n",
     rule: "M3",
     bug: "one request may name a server twice",
-    file: configuration,
+    file: changes,
     find: "if (twice !== undefined) return `",
     replace: "if (twice === \"\") return `",
     caughtBy: "tests",

@@ -23,7 +23,7 @@ describe("the API reference", () => {
       "For applications without Effect",
       "For applications",
       "For servers that you assemble from Layers",
-      "For your own workloads and simulators"
+      "For your own workloads"
     ])
     for (const text of sections) assert.match(text, /^For /)
   })
@@ -57,7 +57,7 @@ describe("the API reference", () => {
     // The type `Protocol` has the first heading, so this anchor has a number.
     assert.include(pages.get("StateMachine.md"), "[`protocol`](#protocol")
     assert.include(pages.get("RaftNode.md"), "[`layer`](#layer)")
-    assert.include(pages.get("testing/KeyValueWorkload.md"), "[`Simulation.hunt`](Simulation.md#hunt)")
+    assert.include(pages.get("testing/ReducerWorkload.md"), "[`Simulation.check`](Simulation.md#check)")
     assert.include(pages.get("KeyValueClient.md"), "[`RaftClientHttp.layer`](RaftClientHttp.md#layer)")
   })
 })

@@ -27,6 +27,8 @@ interface Module {
   readonly statement: string
   /** The heading above it in its entry point, which says who needs it. */
   readonly group: string
+  /** True if the entry point exports only the types of the module. */
+  readonly hasOnlyTypes?: boolean
 }
 
 const groupMark = "// ---- "
@@ -38,14 +40,15 @@ const engineCluster = "src/testing/EngineCluster.ts"
 const namespacesOf = (file: string, path: string, folder: string): ReadonlyArray<Module> =>
   linesOf(join(root, file)).flatMap((line, i, lines) => {
     const group = lines.slice(0, i).findLast((one) => one.startsWith(groupMark))?.slice(groupMark.length) ?? ""
-    const [, name, from] = /^export \* as (\w+) from "(.+)"$/.exec(line) ?? []
+    const [, type = "", name, from] = /^export (type )?\* as (\w+) from "(.+)"$/.exec(line) ?? []
     return name === undefined || from === undefined
       ? []
       : [{
         file: join(dirname(file), from),
         name: folder + name,
         group,
-        statement: `import { ${name} } from "${path}"`
+        statement: `import ${type}{ ${name} } from "${path}"`,
+        hasOnlyTypes: type !== ""
       }]
   })
 
@@ -173,8 +176,8 @@ const sectionOf = (one: Export, declared: string): string => {
   return [`### ${one.name}`, summary, fenced(withInherited(signatureOf(one, declared))), ...others].join("\n\n")
 }
 
-export const pageOf = ({ file, name, statement }: Module, declared: string): string => {
-  const all = membersOf(file)
+export const pageOf = ({ file, hasOnlyTypes, name, statement }: Module, declared: string): string => {
+  const all = membersOf(file).filter((one) => one.isType || !hasOnlyTypes)
   // Omits the type that a schema defines under its own name, because it needs no description.
   const shown = all.filter((one) =>
     !all.some((other) => other !== one && other.name === one.name && other.line < one.line)

@@ -15,6 +15,8 @@ export interface Export {
   readonly local: string
   /** The docstring with its comment marks; empty if the export has no docstring. */
   readonly docstring: string
+  /** True for an interface or a type alias. */
+  readonly isType?: boolean
 }
 
 const declaration =
@@ -46,7 +48,10 @@ export const exportsOf = (file: string): ReadonlyArray<Export> => {
   return lines.flatMap((text, i): ReadonlyArray<Export> => {
     if (!text.startsWith("export ")) return []
     const name = declaration.exec(text)?.[1]
-    if (name !== undefined) return [{ file, line: i + 1, name, local: name, docstring: docstringAbove(lines, i) }]
+    if (name !== undefined) {
+      const isType = /^export (?:interface|type) /.test(text)
+      return [{ file, line: i + 1, name, local: name, docstring: docstringAbove(lines, i), isType }]
+    }
     const pairs = renamed.exec(text)?.[1]
     if (pairs !== undefined) return renamedExports(file, lines, pairs)
     const [, names, from] = passedOn.exec(lines.slice(i).join(" ")) ?? []
@@ -54,6 +59,7 @@ export const exportsOf = (file: string): ReadonlyArray<Export> => {
       throw new Error(`${file}:${i + 1}: unknown form of export: ${text}`)
     }
     const all = exportsOf(relative(root, join(root, dirname(file), from)))
+    if (text.startsWith("export type *")) return all.filter((one) => one.isType)
     const wanted = names?.split(",").map((one) => one.trim().replace(/^type /, ""))
     return wanted === undefined ? all : all.filter((one) => wanted.includes(one.name))
   })

@@ -3,6 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { addressProblem } from "../../src/domain/Address.ts"
 import * as AddressChange from "../../src/domain/AddressChange.ts"
 import * as Configuration from "../../src/domain/Configuration.ts"
+import * as ConfigurationChanges from "../../src/domain/ConfigurationChanges.ts"
+import * as ConfigurationHistory from "../../src/domain/ConfigurationHistory.ts"
 import { configurationOf, leading, promote } from "./Changes.ts"
 
 const place = (number: number): string => `http://10.0.0.${number}:7101`
@@ -42,23 +44,29 @@ describe("a member that has moved", () => {
   it("is still the same server, unless it was removed in between", () => {
     const moved = AddressChange.moved(three, new Map([["n3", place(33)]]))
     const without = Configuration.ofVoters(["n1", "n2"])
-    const before = Configuration.beginning(situated(0, three))
+    const before = ConfigurationHistory.beginning(situated(0, three))
     const readded = situated(5, moved)
     const gone = situated(4, without)
-    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.appended(before, [readded])), [
+    assert.deepStrictEqual(AddressChange.membersThroughout(before, ConfigurationHistory.appended(before, [readded])), [
       "n1",
       "n2",
       "n3"
     ])
-    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.appended(before, [gone, readded])), [
+    assert.deepStrictEqual(
+      AddressChange.membersThroughout(before, ConfigurationHistory.appended(before, [gone, readded])),
+      [
+        "n1",
+        "n2"
+      ]
+    )
+    // A change that is rolled back, and another one in its place.
+    const changed = ConfigurationHistory.appended(before, [gone])
+    assert.deepStrictEqual(AddressChange.membersThroughout(changed, ConfigurationHistory.truncated(changed, 3)), [
       "n1",
       "n2"
     ])
-    // A change that is rolled back, and another one in its place.
-    const changed = Configuration.appended(before, [gone])
-    assert.deepStrictEqual(AddressChange.membersThroughout(changed, Configuration.truncated(changed, 3)), ["n1", "n2"])
     // A snapshot hides the configurations in between.
-    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.beginning(readded)), [])
+    assert.deepStrictEqual(AddressChange.membersThroughout(before, ConfigurationHistory.beginning(readded)), [])
   })
 })
 
@@ -66,7 +74,7 @@ describe("an unspecified address", () => {
   it("is refused however it is written, and the error says what to use instead", () => {
     for (const url of ["http://0.0.0.0:7101", "https://[::]:7101/", "http://0:1", "http://[::ffff:0.0.0.0]:1"]) {
       assert.include(addressProblem(url), "use the name or IP address at which they reach it", url)
-      const added = Configuration.after(three, [{ _tag: "Add", id: "n4", address: url, becomes: "Voter" }])
+      const added = ConfigurationChanges.after(three, [{ _tag: "Add", id: "n4", address: url, becomes: "Voter" }])
       assert.strictEqual(added, addressProblem(url))
     }
     for (const url of [place(1), "http://localhost:1", "http://[::1]:1", "n1"]) {

@@ -1,6 +1,7 @@
 /** When a snapshot is due, and which entries the log drops after it (paper §7). */
 import { assert, describe, it } from "@effect/vitest"
 import * as Configuration from "../../src/domain/Configuration.ts"
+import * as ConfigurationHistory from "../../src/domain/ConfigurationHistory.ts"
 import { memoryBytes } from "../../src/domain/Entry.ts"
 import type { Event } from "../../src/domain/Event.ts"
 import * as Log from "../../src/domain/Log.ts"
@@ -195,7 +196,7 @@ describe("§7: what the log drops after a snapshot", () => {
     const five = Configuration.make({ voters: ["n1", "n2", "n3", "n4", "n5"], learners: ["n6"] })
     const before = {
       ...following(9, { logTailEntriesMax: 2 }),
-      configuration: Configuration.beginning({ index: 0, configuration: five })
+      configuration: ConfigurationHistory.beginning({ index: 0, configuration: five })
     }
     const { commands } = after(before, [applied(8), taken(8)], 1000)
     assert.deepEqual(commands, [{ _tag: "Compact", start: { prev: { term: 1, index: 6 }, configuration: five } }])

@@ -1,6 +1,7 @@
 /** Majorities, compared with their definition. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Configuration from "../../src/domain/Configuration.ts"
+import * as ConfigurationChanges from "../../src/domain/ConfigurationChanges.ts"
 import * as Quorum from "../../src/domain/Quorum.ts"
 import { randomBelow } from "./Given.ts"
 
@@ -56,15 +57,15 @@ describe("Configuration", () => {
   it("knows the addresses of all members while it is joint, outgoing voters too, and of no other server", () => {
     const addresses = new Map(["a", "b", "c"].map((id) => [id, `http://${id}`]))
     const before = Configuration.make({ voters: ["a"], learners: ["b", "c"], addresses })
-    const next = Configuration.after(before, [
+    const next = ConfigurationChanges.after(before, [
       { _tag: "Promote", id: "b" },
       { _tag: "Remove", id: "a" },
       { _tag: "Remove", id: "c" }
     ])
     if (typeof next === "string") return assert.fail(next)
-    const joint = Configuration.joint(before, next)
+    const joint = ConfigurationChanges.joint(before, next)
     assert.isUndefined(Configuration.problem(joint))
     assert.deepEqual([...joint.addresses.keys()], ["a", "b"])
-    assert.deepEqual([...Configuration.left(joint).addresses.keys()], ["b"])
+    assert.deepEqual([...ConfigurationChanges.left(joint).addresses.keys()], ["b"])
   })
 })

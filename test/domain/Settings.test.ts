@@ -113,7 +113,7 @@ describe("Settings", () => {
         const made = Settings.make({ ...others, logTailEntriesMax })
         assert.isAbove("settings" in made ? made.settings.logEntriesMax : 0, 1_600_000, String(logTailEntriesMax))
       }
-      assert.deepEqual(Settings.problems({ ...Settings.defaults, logTailEntriesMax }), [])
+      assert.notProperty(Settings.make({ ...Settings.defaults, logTailEntriesMax }), "problems")
     }
     assert.include(problemsOf({ logEntriesMax: 100, logTailEntriesMax: 51 })[0], "logTailEntriesMax (51)")
   })

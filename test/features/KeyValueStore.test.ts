@@ -3,13 +3,14 @@ import * as Effect from "effect/Effect"
 import * as Protocol from "../../src/features/KeyValueProtocol.ts"
 import * as Store from "../../src/features/KeyValueStore.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
+import * as TextStore from "../layers/kv/textStore.ts"
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array): string => new TextDecoder().decode(value)
 
 /** Creates a store whose commands get the indices 1, 2, 3, … */
 const numbered = () => {
-  const store = Store.make()
+  const store = TextStore.make()
   let index = 0
   return {
     apply: (command: Protocol.Command) => store.apply(command, { index: ++index, term: 1 }),
@@ -66,7 +67,7 @@ describe("one key", () => {
   })
 
   it("a stored value is independent of the bytes that it came in, and does not keep them in memory", () => {
-    const store = Store.make()
+    const store = TextStore.make()
     const block = new Uint8Array(1 << 16).fill(7)
     store.apply({ _tag: "Put", key: "k", value: block.subarray(10, 12) }, { index: 1, term: 1 })
     block.fill(0)
@@ -196,7 +197,7 @@ describe("limits", () => {
 
 describe("over the wire", () => {
   const machine = () => {
-    const served = Protocol.wire.serve(Store.make())
+    const served = Protocol.wire.serve(TextStore.make())
     let index = 0
     return {
       served,

@@ -5,9 +5,9 @@ import { Buffer } from "node:buffer"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import type { EntryId } from "../../src/domain/Entry.ts"
 import { Sessions } from "../../src/domain/Session.ts"
-import * as Store from "../../src/features/KeyValueStore.ts"
 import * as SnapshotFormat from "../../src/layers/wire/SnapshotFormat.ts"
 import * as SessionContent from "../../src/services/snapshot-content/SessionContent.ts"
+import * as TextStore from "./kv/textStore.ts"
 
 export interface Saved {
   readonly clusterId: string
@@ -19,7 +19,7 @@ export const some: Saved = { clusterId: "lost", last: { term: 3, index: 40 }, ke
 
 /** Returns the bytes of a backup. The key at `i` has the revision `i + 1`. */
 export const bytesOf = Effect.fnUntraced(function*({ clusterId, keys, last }: Saved) {
-  const store = Store.make()
+  const store = TextStore.make()
   for (const [i, key] of keys.entries()) {
     store.apply({ _tag: "Put", key, value: Buffer.from(`value of ${key}`) }, { index: i + 1, term: 1 })
   }

@@ -15,10 +15,10 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { createServer, type Server } from "node:http"
 import * as Configuration from "../../src/domain/Configuration.ts"
+import * as ConfigurationChanges from "../../src/domain/ConfigurationChanges.ts"
 import type { Sequenced } from "../../src/domain/Entry.ts"
 import * as Snapshot from "../../src/domain/Snapshot.ts"
 import * as Protocol from "../../src/features/KeyValueProtocol.ts"
-import * as Store from "../../src/features/KeyValueStore.ts"
 import * as KvHttp from "../../src/server/api/KeyValueHttp.ts"
 import { Counts, type Measures } from "../../src/services/observation/Measures.ts"
 import {
@@ -35,6 +35,7 @@ import {
   type Stopped
 } from "../../src/services/RaftNode.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
+import * as TextStore from "./kv/textStore.ts"
 
 export interface FakeNode {
   readonly service: RaftNode["Service"]
@@ -66,14 +67,14 @@ export interface FakeNode {
 
 type Machine = Pick<StateMachine["Service"], "apply" | "query" | "subscribe">
 
-export const make = (id = "n1", machine: Machine = Protocol.wire.serve(Store.make())): FakeNode => {
+export const make = (id = "n1", machine: Machine = Protocol.wire.serve(TextStore.make())): FakeNode => {
   const configuration = Configuration.make({ voters: [id], learners: [] })
   let index = 0
   /** Returns the configuration after `changes`. Invalid changes are refused as in the core. */
   const changed = (changes: ReadonlyArray<Configuration.Change>) =>
     Effect.suspend(() => {
       if (fake.onChange !== undefined) return fake.onChange
-      const next = Configuration.after(fake.status.configuration, changes)
+      const next = ConfigurationChanges.after(fake.status.configuration, changes)
       return typeof next === "string"
         ? Effect.fail(new ChangeRefused({ reason: "Invalid", message: next }))
         : Effect.succeed(next)

@@ -4,6 +4,8 @@
  */
 import { emptyWrite } from "../../src/domain/Command.ts"
 import * as Configuration from "../../src/domain/Configuration.ts"
+import * as ConfigurationChanges from "../../src/domain/ConfigurationChanges.ts"
+import * as ConfigurationHistory from "../../src/domain/ConfigurationHistory.ts"
 import type { LogIndex } from "../../src/domain/Entry.ts"
 import type { Event } from "../../src/domain/Event.ts"
 import * as Log from "../../src/domain/Log.ts"
@@ -62,7 +64,10 @@ const notRolledBack = after((before, _, { commands, state }) => {
 const inForceOnceCommitted = after((_, __, { commands, state }) => {
   const { configuration: { along: [first] }, log } = state
   const committed = Log.slice(log, { from: Log.firstIndex(log), to: state.commitIndex })
-  const configuration = Configuration.appended(Configuration.beginning(first), configurationsIn(committed))
+  const configuration = ConfigurationHistory.appended(
+    ConfigurationHistory.beginning(first),
+    configurationsIn(committed)
+  )
   return { state: { ...state, configuration }, commands }
 })
 
@@ -95,7 +100,7 @@ const leaverCountsItself = counting(({ configuration: { latest }, id }, matchOf)
 )
 
 const onlyNewMajorityCommits = counting(({ configuration: { latest } }, matchOf) =>
-  Configuration.isJoint(latest) ? reachedByQuorum(Configuration.left(latest), matchOf) : 0
+  Configuration.isJoint(latest) ? reachedByQuorum(ConfigurationChanges.left(latest), matchOf) : 0
 )
 
 const onlyNewVotersElect: Core = {
@@ -103,7 +108,7 @@ const onlyNewVotersElect: Core = {
     const { commands, state } = step(before, event, nowMs)
     const { latest } = state.configuration
     if (state.role._tag !== "Candidate" || !Configuration.isJoint(latest)) return { state, commands }
-    if (tally(Configuration.left(latest), state.role.votes) !== "won") return { state, commands }
+    if (tally(ConfigurationChanges.left(latest), state.role.votes) !== "won") return { state, commands }
     const turn = Turn.make(nowMs)
     const leader = becomeLeader(state, turn)
     const write = { ...emptyWrite, entries: turn.appended }
@@ -159,7 +164,7 @@ export const membershipBugs = {
   "a restart forgets the configurations in the log": {
     start: (options: Parameters<typeof make>[0]) => {
       const started = make(options)
-      return { ...started, configuration: Configuration.beginning(started.configuration.along[0]) }
+      return { ...started, configuration: ConfigurationHistory.beginning(started.configuration.along[0]) }
     }
   },
   "a change begins while another one is pending": secondChangeWhileOneIsPending,

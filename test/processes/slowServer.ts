@@ -13,7 +13,6 @@ import { parseArgs } from "node:util"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import { defaults } from "../../src/domain/Settings.ts"
 import * as Protocol from "../../src/features/KeyValueProtocol.ts"
-import * as Store from "../../src/features/KeyValueStore.ts"
 import * as ClientHttp from "../../src/layers/client-protocol/ClientHttp.ts"
 import * as RaftHttp from "../../src/layers/peer/RaftHttp.ts"
 import * as TransportHttp from "../../src/layers/peer/TransportHttp.ts"
@@ -24,6 +23,7 @@ import * as ClusterSettings from "../../src/server/settings/ClusterSettings.ts"
 import * as Logging from "../../src/server/telemetry/Logging.ts"
 import * as RaftNode from "../../src/services/RaftNode.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
+import * as TextStore from "../layers/kv/textStore.ts"
 
 const { values } = parseArgs({
   args: process.argv.slice(3),
@@ -48,7 +48,7 @@ const { begins: { clusterId }, id, listen, urls } = parsed.value
 const holdMs = 2000
 
 const slow = Layer.sync(StateMachine, () => {
-  const store = Store.make()
+  const store = TextStore.make()
   return StateMachine.of(Protocol.wire.serve({
     ...store,
     apply: (command, at) => {

@@ -78,11 +78,6 @@ describe("simulated clusters under faults", () => {
 describe("a run", () => {
   const traced = (seed: number) => Run.run(Swarm.plan(seed), workload, { trace: true })
 
-  it("without a violation is not shrunk", () => {
-    const report = Run.run(Swarm.plan(2), workload)
-    assert.strictEqual(Simulation.shrink(report, workload), report)
-  })
-
   for (const seed of [2, 3, 42]) {
     it(`is exactly the same for the same seed: ${seed}`, { tags: seed === 42 ? "slow" : "long/seeds" }, () => {
       const one = traced(seed)

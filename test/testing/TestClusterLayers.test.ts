@@ -3,7 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { Lock } from "../../src/index.ts"
-import { KeyValueWorkload, Simulation, TestCluster } from "../../src/testing.ts"
+import { Simulation, TestCluster } from "../../src/testing.ts"
+import * as KeyValueWorkload from "../../src/testing/simulation/KeyValueWorkload.ts"
 import { decorated, features, replaced, useFeatures, Visits } from "../services/ownLayers.ts"
 
 describe.each([["decorated", () => decorated], ["replaced", replaced]])("a test cluster with %s Layers", (_, make) => {

@@ -13,7 +13,7 @@ const filesNaming = ([name, { parameter }]: readonly [string, Options.Option]): 
   texts.filter(({ text }) => text.includes(name) || text.includes(parameter)).map(({ file }) => file)
 
 describe("the store", () => {
-  it("hides its fast path from all other code but the public namespace KeyValueProtocol", () => {
+  it("hides its fast path from all other code but KeyValueProtocol", () => {
     const importers = [...importsWithin(sources)]
       .filter(([file, imports]) =>
         !file.startsWith("src/layers/kv/") && imports.some((to) => to.includes("/kv/fast-path/"))

@@ -17,29 +17,10 @@ export interface Entry {
   readonly rights?: ReadonlyArray<Rights.Right>
 }
 
-/**
- * The rule for the names of tokens, in words.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The rule for the names of tokens, in words. */
 export const nameRule = "1 to 64 characters of A-Z a-z 0-9 . _ @ -"
 
-/**
- * Returns whether `text` is a valid name for a token.
- *
- * **Example** (Names)
- *
- * ```ts
- * import { Tokens } from "titan-raft"
- *
- * Tokens.isName("shop@eu-1") // => true
- * Tokens.isName("the shop") // => false
- * ```
- *
- * @category predicates
- * @since 0.1.0
- */
+/** Returns whether `text` is a valid name for a token. */
 export const isName = (text: string): boolean => /^[A-Za-z0-9._@-]{1,64}$/.test(text)
 
 /** Returns true if `text` has the form of the tokens that `create` makes. */

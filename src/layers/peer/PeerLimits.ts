@@ -62,9 +62,6 @@ export type Limits = PeerLimits
 /**
  * The default limits. A transport's options override them, and a long election timeout raises
  * `pingTimeoutMs` and `connectTimeoutMs`.
- *
- * @category constants
- * @since 0.1.0
  */
 export const defaults: PeerLimits = {
   pingIntervalMs: 200,

@@ -1,19 +1,9 @@
 /** The defaults and limits of the log, snapshots and backups on disk. */
 
-/**
- * The default size of a segment file, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The default size of a segment file, in bytes. */
 export const segmentBytesDefault = 16 << 20
 
-/**
- * The maximum of `segmentBytes`, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The maximum of `segmentBytes`, in bytes. */
 export const segmentBytesMax = 1 << 30
 
 /**

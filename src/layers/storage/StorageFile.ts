@@ -57,8 +57,6 @@ import * as Segment from "./wal/Segment.ts"
 import { SlowWrites } from "./wal/SlowWrites.ts"
 import * as Writer from "./wal/Writer.ts"
 
-export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
-
 /**
  * Options for the storage of one server: its directory, its identity, and the write-ahead log.
  *

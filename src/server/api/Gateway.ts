@@ -19,6 +19,7 @@ import * as RequestBody from "../../layers/http/RequestBody.ts"
 import type * as Tokens from "../../layers/http/Tokens.ts"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import { isUnknownRoute } from "../../services/errors/ReleasedTexts.ts"
+import * as NodeOptions from "../../services/node/NodeOptions.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "./AccessControl.ts"
@@ -47,7 +48,7 @@ export interface PageOptions extends Options {
  * The longest wait for a leader to be known, in milliseconds. It equals the API's default time
  * limit for a request.
  */
-const leaderlessMsMax = RaftNode.defaults.requestTimeoutMs
+const leaderlessMsMax = NodeOptions.defaults.requestTimeoutMs
 
 const retryMs = 50
 

@@ -37,7 +37,7 @@ export interface Setting {
   readonly default?: string | number | boolean
   /** Describes a default that isn't a fixed value. */
   readonly otherwise?: string
-  /** The range of a number. The settings of Raft are checked by `Settings.problems` instead. */
+  /** The range of a number. The settings of Raft are checked by `Settings.make` instead. */
   readonly min?: number
   readonly max?: number
   readonly meaning: string

@@ -81,9 +81,6 @@ export interface Checked extends Required<Options> {
 /**
  * Default options, in milliseconds, requests, bytes and subscriptions. With little memory, a node
  * lowers the limits of waiting requests and subscriptions.
- *
- * @category constants
- * @since 0.1.0
  */
 export const defaults = {
   requestTimeoutMs: 5000,

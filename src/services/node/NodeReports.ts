@@ -1,8 +1,8 @@
 /** Collects the status and the measurements of a node from its parts. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { diskStallMs } from "../../domain/DiskWaits.ts"
 import { knownLeader } from "../../domain/NodeState.ts"
-import * as Settings from "../../domain/Settings.ts"
 import { hostedBy } from "../machine/interface/HostedMachines.ts"
 import type { Measures } from "../observation/Measures.ts"
 import * as NodeLimits from "../status/NodeLimits.ts"
@@ -50,7 +50,7 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     ...node.progress.report(state),
     ...node.requests.counts.reported,
     leaderless: node.leaderless.gap(),
-    stalled: node.applyMonitor.stall(nowMs, Settings.diskStallMs(state.settings)),
+    stalled: node.applyMonitor.stall(nowMs, diskStallMs(state.settings)),
     peers,
     ...diskMarks(node.storage.identity.diskId, peers),
     timeMs,

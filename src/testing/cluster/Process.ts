@@ -1,8 +1,4 @@
-/**
- * A simulated operating-system process, which a test can pause, and which has its own clocks.
- *
- * @since 0.1.0
- */
+/** A simulated operating-system process, which a test can pause, and which has its own clocks. */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -21,14 +17,9 @@ type Outer = {
 /**
  * A `Scheduler` and a `Clock` for the fibers of one node, on top of those of the test.
  *
- * **Details**
- *
  * A process can be paused, as by SIGSTOP: time goes on, but its timers and incoming messages wait
  * until it resumes. Its clocks can jump, and can run at another rate than the test's. `TestCluster`
  * has one process for each node, in `processes`.
- *
- * @category models
- * @since 0.1.0
  */
 export class Process implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher {
   readonly executionMode = "async" as const

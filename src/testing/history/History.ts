@@ -5,8 +5,6 @@
  *
  * A client waits for each answer before it makes the next request. A client that gives up on a
  * request continues under a new client number, because that request may still be pending.
- *
- * @since 0.1.0
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -15,9 +13,6 @@ import { Revision } from "../../layers/kv/model/Limits.ts"
 /**
  * The store's answer to a request, with values as text. A request that fails without taking effect
  * has no `Output`, and is recorded with `ok: false`.
- *
- * @category schemas
- * @since 0.1.0
  */
 export const Output = Schema.TaggedUnion({
   Written: { revision: Revision },
@@ -27,12 +22,7 @@ export const Output = Schema.TaggedUnion({
   Missing: { revision: Revision }
 })
 
-/**
- * The values of the schema {@link Output}.
- *
- * @category models
- * @since 0.1.0
- */
+/** The values of the schema {@link Output}. */
 export type Output = typeof Output.Type
 
 const answersOf = {
@@ -70,12 +60,7 @@ const recordProblem = (record: Fields): string | undefined => {
   return undefined
 }
 
-/**
- * One request of one client. Times are whole nanoseconds on one clock.
- *
- * @category schemas
- * @since 0.1.0
- */
+/** One request of one client. Times are whole nanoseconds on one clock. */
 export const Recorded = Schema.Struct({
   client: Schema.Int,
   op: Schema.Literals(["put", "delete", "get"]),
@@ -91,20 +76,10 @@ export const Recorded = Schema.Struct({
   return: Schema.NullOr(Schema.Int)
 }).check(Schema.makeFilter(recordProblem))
 
-/**
- * The values of the schema {@link Recorded}.
- *
- * @category models
- * @since 0.1.0
- */
+/** The values of the schema {@link Recorded}. */
 export type Recorded = typeof Recorded.Type
 
-/**
- * A line of the text is not a valid record. `line` counts from 1.
- *
- * @category errors
- * @since 0.1.0
- */
+/** A line of the text is not a valid record. `line` counts from 1. */
 export class BadLine extends Schema.TaggedError<BadLine>()("BadLine", {
   line: Schema.Int,
   message: Schema.String
@@ -115,30 +90,6 @@ const decode = Schema.decodeUnknownResult(Schema.fromJsonString(Recorded))
 /**
  * Encodes records as JSON lines. Every line ends with a newline, and its fields are always in the
  * same order.
- *
- * **Example** (Encoding and decoding a record)
- *
- * ```ts
- * import { Result } from "effect"
- * import { History } from "titan-raft/testing"
- *
- * const put: History.Recorded = {
- *   client: 1,
- *   op: "put",
- *   key: "a",
- *   value: "x",
- *   expected: null,
- *   ok: true,
- *   output: { _tag: "Written", revision: 7 },
- *   call: 1_000,
- *   return: 2_000
- * }
- *
- * Result.getOrThrow(History.parseJsonLines(History.toJsonLines([put]))) // => [put]
- * ```
- *
- * @category converting
- * @since 0.1.0
  */
 export const toJsonLines = (history: Iterable<Recorded>): string => {
   let text = ""
@@ -151,27 +102,7 @@ export const toJsonLines = (history: Iterable<Recorded>): string => {
 /**
  * Decodes JSON lines. Fails at the first line that is not a valid record.
  *
- * **Details**
- *
  * Empty lines are skipped. An unknown field is an error.
- *
- * **Example** (Checking a history that another program recorded)
- *
- * ```ts
- * import { Result } from "effect"
- * import { History, KeyValueModel } from "titan-raft/testing"
- *
- * const findings = (text: string) =>
- *   Result.match(History.parseJsonLines(text), {
- *     onSuccess: (history) => KeyValueModel.check(history),
- *     onFailure: ({ line }) => [`line ${line} is not a request`]
- *   })
- *
- * findings("{}") // => ["line 1 is not a request"]
- * ```
- *
- * @category converting
- * @since 0.1.0
  */
 export const parseJsonLines = (text: string): Result.Result<ReadonlyArray<Recorded>, BadLine> => {
   const history: Array<Recorded> = []
@@ -189,23 +120,6 @@ export const parseJsonLines = (text: string): Result.Result<ReadonlyArray<Record
 /**
  * Groups the records by key. Leaves out records without information: requests that were certainly
  * not applied, and reads without an answer.
- *
- * **Example** (A refused write is left out)
- *
- * ```ts
- * import { History } from "titan-raft/testing"
- *
- * const put = { client: 1, op: "put", value: "x", expected: null, output: null, call: 0 } as const
- * const history: ReadonlyArray<History.Recorded> = [
- *   { ...put, key: "a", ok: false, return: 10 },
- *   { ...put, key: "b", ok: null, return: null }
- * ]
- *
- * const keys = [...History.byKey(history).keys()] // => ["b"]
- * ```
- *
- * @category converting
- * @since 0.1.0
  */
 export const byKey = (history: Iterable<Recorded>): ReadonlyMap<string, ReadonlyArray<Recorded>> => {
   const keys = new Map<string, Array<Recorded>>()

@@ -4,8 +4,6 @@
  *
  * Keys are independent except for their revisions, which are positions in one log. The revisions
  * are therefore also checked across keys, and a violation is reported as "Revisions rise".
- *
- * @since 0.1.0
  */
 import { byKey, type Output, type Recorded } from "./History.ts"
 import * as Linearizability from "./Linearizability.ts"
@@ -24,12 +22,7 @@ type Stored = {
   readonly version: number
 }
 
-/**
- * The state of one key, as far as it is known.
- *
- * @category models
- * @since 0.1.0
- */
+/** The state of one key, as far as it is known. */
 export interface State {
   /**
    * The key's highest revision so far, counting only revisions that some answer in the history
@@ -45,12 +38,7 @@ export interface State {
   readonly item: Stored | undefined
 }
 
-/**
- * A request for one key, with what the rest of the history shows about it.
- *
- * @category models
- * @since 0.1.0
- */
+/** A request for one key, with what the rest of the history shows about it. */
 export interface Input {
   readonly op: Recorded["op"]
   readonly value: string | null
@@ -80,15 +68,10 @@ type Shown = {
  * Everything that the answers show about a key's revisions, by revision. Revision 0 stands for the
  * beginning.
  *
- * **Details**
- *
  * `Linearizability.check` searches for an order of the requests that explains their answers. With
  * this evidence, it abandons a wrong order at the misplaced write, rather than at a much later
  * read. That works because mutations take effect in the order of their revisions, and a read tells
  * which version a write must have left.
- *
- * @category models
- * @since 0.1.0
  */
 export type Evidence = ReadonlyMap<number, Shown>
 
@@ -212,25 +195,10 @@ const stateKey = ({ item, last }: State): string =>
 /**
  * Returns the model of one key of the store, for `Linearizability.check`.
  *
- * **Details**
- *
  * `evidence` never changes the verdict. Without it, the search of a long history may take
  * practically forever.
  *
- * **Example** (Checking one key)
- *
- * ```ts
- * import { type History, KeyValueModel, Linearizability } from "titan-raft/testing"
- *
- * const verdictOn = (records: ReadonlyArray<History.Recorded>) => {
- *   const operations = KeyValueModel.operationsOf(records)
- *   return Linearizability.check(KeyValueModel.modelOf(KeyValueModel.evidenceOf(operations)), operations)
- * }
- * ```
- *
  * @see {@link check} for a whole history
- * @category constructors
- * @since 0.1.0
  */
 export const modelOf = (evidence: Evidence = noEvidence): Linearizability.Model<State, Input, Output> => ({
   initial: { last: 0, floor: 0, item: undefined },
@@ -259,38 +227,10 @@ type Operation = Linearizability.Operation<Input, Output>
 /**
  * Converts the records of one key to operations.
  *
- * **Details**
- *
  * The conversion simplifies the search in two ways, neither of which changes the verdict:
  * - If a read returned the value of a put of unknown outcome, and no other put wrote that value,
  *   the put took effect before the read returned, at the revision that the read shows.
  * - All values that no read returned are treated as equal.
- *
- * **Example** (A write without an answer, confirmed by a read)
- *
- * ```ts
- * import { KeyValueModel } from "titan-raft/testing"
- *
- * const asked = { key: "a", expected: null }
- * const [put] = KeyValueModel.operationsOf([
- *   { ...asked, client: 1, op: "put", value: "x", ok: null, output: null, call: 0, return: null },
- *   {
- *     ...asked,
- *     client: 2,
- *     op: "get",
- *     value: null,
- *     ok: true,
- *     output: { _tag: "Found", value: "x", revision: 7, version: 1 },
- *     call: 20,
- *     return: 30
- *   }
- * ])
- *
- * const written = put?.output // => { _tag: "Written", revision: 7 }
- * ```
- *
- * @category converting
- * @since 0.1.0
  */
 export const operationsOf = (records: ReadonlyArray<Recorded>): ReadonlyArray<Operation> => {
   const writers = new Map<string, number>()
@@ -317,25 +257,6 @@ export const operationsOf = (records: ReadonlyArray<Recorded>): ReadonlyArray<Op
 /**
  * Collects everything that the answers to `operations` show about the key's revisions. If answers
  * contradict each other, one of them is used.
- *
- * **Example** (The evidence of one answer)
- *
- * ```ts
- * import { KeyValueModel } from "titan-raft/testing"
- *
- * const evidence = KeyValueModel.evidenceOf([{
- *   client: 1,
- *   input: { op: "get", value: null, expected: null, isRead: false, isInferred: false },
- *   output: { _tag: "Found", value: "x", revision: 7, version: 2 },
- *   call: 0,
- *   return: 10
- * }])
- *
- * const version = evidence.get(7)?.version // => 2
- * ```
- *
- * @category constructors
- * @since 0.1.0
  */
 export const evidenceOf = (operations: ReadonlyArray<Operation>): Evidence => {
   const answered = new Set<number>()
@@ -470,37 +391,16 @@ const checkKey = (records: ReadonlyArray<Recorded>, options: Linearizability.Opt
  * Returns every problem of a history, or an empty array if a correct store could have given these
  * answers.
  *
- * **Details**
- *
  * Each problem is a text that begins in one of three ways:
  * - `Linearizability (key …)`: no order of the key's requests explains their answers.
  * - `Revisions rise`: two mutations share a revision, or a later request shows too low a revision.
  * - `Undecided (key …)`: the search gave up. That is a failure too: use a shorter history or fewer
  *   clients.
  *
- * **Gotchas**
- *
  * The store must be empty when the history begins. Write each value only once, so that a read
  * identifies its write. Checking thousands of requests then takes milliseconds, even if a hundred
  * of them have an unknown outcome. If values are written repeatedly, a long history may stay
  * undecided.
- *
- * **Example** (A read that misses a write)
- *
- * ```ts
- * import { type History, KeyValueModel } from "titan-raft/testing"
- *
- * const asked = { client: 1, key: "a", expected: null, ok: true } as const
- * const history: ReadonlyArray<History.Recorded> = [
- *   { ...asked, op: "put", value: "x", output: { _tag: "Written", revision: 1 }, call: 0, return: 10 },
- *   { ...asked, op: "get", value: null, output: { _tag: "Missing", revision: 1 }, call: 20, return: 30 }
- * ]
- *
- * KeyValueModel.check(history).length // => 1
- * ```
- *
- * @category validation
- * @since 0.1.0
  */
 export const check = (
   history: ReadonlyArray<Recorded>,

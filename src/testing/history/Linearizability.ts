@@ -24,16 +24,9 @@
  * Check a whole store key by key: linearizability is local (Herlihy & Wing, theorem 1), and the
  * search is exponential in the number of overlapping operations. The same operations always have
  * the same verdict and the same explanation.
- *
- * @since 0.1.0
  */
 
-/**
- * One call of a client. Times are in nanoseconds on one clock; only their order matters.
- *
- * @category models
- * @since 0.1.0
- */
+/** One call of a client. Times are in nanoseconds on one clock; only their order matters. */
 export interface Operation<I, O> {
   readonly client: number
   readonly input: I
@@ -47,12 +40,7 @@ export interface Operation<I, O> {
   readonly return: number | undefined
 }
 
-/**
- * The sequential specification of an object. All functions must be pure.
- *
- * @category models
- * @since 0.1.0
- */
+/** The sequential specification of an object. All functions must be pure. */
 export interface Model<S, I, O> {
   readonly initial: S
   /**
@@ -96,12 +84,7 @@ export interface Model<S, I, O> {
   readonly describeState?: (state: S) => string
 }
 
-/**
- * The result of a check, with the evidence for it.
- *
- * @category models
- * @since 0.1.0
- */
+/** The result of a check, with the evidence for it. */
 export type Verdict<I, O> =
   /**
    * `order` explains every answer. It leaves out operations of unknown outcome that need not have
@@ -123,12 +106,7 @@ export type Verdict<I, O> =
   /** The search gave up, so nothing is known about the history. This is not a pass. */
   | { readonly _tag: "Undecided"; readonly explanation: string }
 
-/**
- * Limits of the search.
- *
- * @category options
- * @since 0.1.0
- */
+/** Limits of the search. */
 export interface Options {
   /**
    * Gives up after this many pairs (operations placed, state). The default, 500,000, takes a few
@@ -477,36 +455,9 @@ const explain = <S, I, O>(
 /**
  * Searches for an order of `operations` that explains every answer.
  *
- * **Details**
- *
  * Operations that certainly had no effect must be left out. Reads of unknown outcome should be left
  * out too, because they carry no information. Throws `RangeError` if an operation returns before
  * its call.
- *
- * **Example** (A register that forgets a write)
- *
- * ```ts
- * import { Linearizability } from "titan-raft/testing"
- *
- * const register: Linearizability.Model<number, { readonly write?: number }, number> = {
- *   initial: 0,
- *   apply: (state, { write }, output) => {
- *     if (write !== undefined) return [write]
- *     return output === undefined || output === state ? [state] : []
- *   },
- *   keyOf: String
- * }
- *
- * const verdict = Linearizability.check(register, [
- *   { client: 1, input: { write: 7 }, output: 7, call: 0, return: 10 },
- *   { client: 2, input: {}, output: 0, call: 11, return: 12 }
- * ])
- *
- * verdict._tag // => "NotLinearizable"
- * ```
- *
- * @category validation
- * @since 0.1.0
  */
 export const check = <S, I, O>(
   model: Model<S, I, O>,

@@ -24,23 +24,7 @@ export class Violation extends Error {
 /**
  * Throws `Violation` if a property does not hold.
  *
- * **When to use**
- *
  * Use it for a property of your own, in `guard` of a `TestCluster` or in its option `observe`.
- *
- * **Example** (A property that holds)
- *
- * ```ts
- * import { Figure3 } from "titan-raft/testing"
- *
- * const accounts = [70, 30]
- * const total = accounts.reduce((sum, amount) => sum + amount)
- *
- * Figure3.demand(total === 100, "transfers make no money", () => `the accounts hold ${total}`)
- * ```
- *
- * @category validation
- * @since 0.1.0
  */
 export const demand = (holds: boolean, property: string, detail: () => string): void => {
   if (!holds) throw new Violation(property, detail())

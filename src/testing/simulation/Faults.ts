@@ -105,20 +105,7 @@ export interface Planned {
   readonly fault: Fault
 }
 
-/**
- * Describes a fault in a few words.
- *
- * **Example** (A partition)
- *
- * ```ts
- * import { Faults } from "titan-raft/testing"
- *
- * Faults.describe({ _tag: "Partition", groups: [["n1"], ["n2", "n3"]] }) // => "Partition n1 | n2 n3"
- * ```
- *
- * @category converting
- * @since 0.1.0
- */
+/** Describes a fault in a few words. */
 export const describe = (fault: Fault): string => {
   const { _tag, ...fields } = fault
   const words = Object.values(fields).map((field: unknown) =>
@@ -165,42 +152,11 @@ type OnFault = (_tag: "FaultBegins" | "FaultEnds", fault: Fault, node: NodeId | 
 /**
  * Injects faults into a cluster.
  *
- * **When to use**
- *
  * Use it for faults that overlap, or that affect the leader of the moment. For a single fault,
  * `TestCluster` has methods such as `isolate` and `crash`.
  *
- * **Details**
- *
  * Several faults may be under way at once, even of one kind on one node. If they contradict each
  * other, the latest one applies, and the one before it applies again when the latest ends.
- *
- * **Example** (Half a second without the leader)
- *
- * ```ts
- * import { assert, it } from "@effect/vitest"
- * import { Effect } from "effect"
- * import { KeyValueClient, KeyValueStore, TransportMemory } from "titan-raft"
- * import { Faults, TestCluster } from "titan-raft/testing"
- *
- * const calm = { network: TransportMemory.healthy, syncDelayMs: 0, clockRates: new Map() }
- *
- * it.effect("a write succeeds although the leader is cut off", () =>
- *   Effect.gen(function*() {
- *     const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
- *     const store = KeyValueClient.make(cluster.client)
- *     const first = yield* TestCluster.whileTimePasses(store.put("greeting", "hello"))
- *
- *     const injector = new Faults.Injector(cluster, calm, console.log)
- *     const fault = injector.inject({ number: 1, fromMs: 0, toMs: 500, fault: { _tag: "Isolate", node: "leader" } })
- *     const write = Effect.delay(store.put("greeting", "hello again"), "10 millis")
- *     const [, second] = yield* TestCluster.whileTimePasses(Effect.all([fault, write], { concurrency: 2 }))
- *     assert.isAbove(second.revision, first.revision)
- *   }))
- * ```
- *
- * @category models
- * @since 0.1.0
  */
 export class Injector {
   readonly #cluster: TestCluster

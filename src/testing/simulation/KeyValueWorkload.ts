@@ -1,8 +1,4 @@
-/**
- * Clients of the key-value store, for simulations.
- *
- * @since 0.1.0
- */
+/** Clients of the key-value store, for simulations. */
 import * as Effect from "effect/Effect"
 import * as Store from "../../features/KeyValueStore.ts"
 import { type KeyAnswer, type KeyResult, textKeys } from "../../layers/kv/client/StoreAccess.ts"
@@ -111,21 +107,7 @@ const drawAsks = (
  * Clients that put, delete and get a few keys, sometimes with a condition. No value is written
  * twice.
  *
- * **Example** (Reading the history of one run)
- *
- * ```ts
- * import { Result } from "effect"
- * import { History, KeyValueWorkload, Run, Swarm } from "titan-raft/testing"
- *
- * const { history } = Run.run(Swarm.plan(1, { size: 1, faultyMs: 100 }), KeyValueWorkload.workload)
- * const requests = Result.getOrThrow(History.parseJsonLines(history))
- *
- * requests.length > 0 // => true
- * ```
- *
  * @see `Simulation.hunt`, which runs a workload
- * @category constructors
- * @since 0.1.0
  */
 export const workload: Workload = {
   start: ({ draws, nowNs }): Session => {

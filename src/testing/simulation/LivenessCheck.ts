@@ -49,25 +49,9 @@ export const patienceMs = (plan: Plan): number => 30 * completeSettings(plan).el
 /**
  * Returns how long a cluster may take to recover once its faults have ended, in milliseconds.
  *
- * **Details**
- *
  * Besides elections, this includes the time to send a whole snapshot and a whole log, because a
  * server may have been away for the whole run or added at its end. Each round trip carries one
  * piece of the snapshot or as many log entries as may be in flight at once.
- *
- * **Example** (30 of the longest election timeouts, if there is nothing to send)
- *
- * ```ts
- * import { Run, Swarm } from "titan-raft/testing"
- *
- * const settings = { electionTimeoutMsMin: 150, electionTimeoutMsMax: 300, heartbeatIntervalMs: 50 }
- * const plan = Swarm.plan(1, { settings })
- *
- * Run.recoveryMsMax(plan, { entries: 0, snapshotBytes: 0 }) // => 9000
- * ```
- *
- * @category getters
- * @since 0.1.0
  */
 export const recoveryMsMax = (
   plan: Plan,

@@ -37,12 +37,7 @@ export type ActKind =
   | "Transfer"
   | "TransferTo"
 
-/**
- * All kinds of actions that an operator takes.
- *
- * @category constants
- * @since 0.1.0
- */
+/** All kinds of actions that an operator takes. */
 export const actKinds: ReadonlyArray<ActKind> = [
   "AddVoter",
   "AddLearner",
@@ -100,22 +95,7 @@ export interface OperatorPlan {
 /** The number of times that an operator repeats a refused request. */
 const attemptsMax = 20
 
-/**
- * Describes an action in a few words: what to do, and which server to ask.
- *
- * **Example** (Asking the leader to remove itself)
- *
- * ```ts
- * import { Operator } from "titan-raft/testing"
- *
- * const act = { number: 1, atMs: 500, kind: "RemoveLeader", through: "leader", luck: 7 } as const
- *
- * Operator.describe(act) // => "RemoveLeader through leader"
- * ```
- *
- * @category converting
- * @since 0.1.0
- */
+/** Describes an action in a few words: what to do, and which server to ask. */
 export const describe = ({ kind, through }: PlannedAct): string => `${kind} through ${through}`
 
 const changeText = (change: Configuration.Change): string =>
@@ -256,12 +236,7 @@ const changingLeader = (statuses: ReadonlyArray<RaftNode.Status>): RaftNode.Stat
     role === "Leader" && !isConfigurationCommitted && statuses.every((other) => other.term <= term)
   )
 
-/**
- * Changes a cluster as its plan says.
- *
- * @category models
- * @since 0.1.0
- */
+/** Changes a cluster as its plan says. */
 export class Operator {
   readonly counts = { changed: 0, transferred: 0, refused: 0, uncertain: 0 }
   readonly #cluster: TestCluster

@@ -281,7 +281,7 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
  * ```ts
  * import { Schema } from "effect"
  * import { StateMachine } from "titan-raft"
- * import { ReducerWorkload, Run, Swarm } from "titan-raft/testing"
+ * import { ReducerWorkload, Simulation } from "titan-raft/testing"
  *
  * const Counter = StateMachine.make({
  *   command: Schema.Int,
@@ -298,9 +298,9 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
  *   command: (draws) => draws.between(1, 9),
  *   query: () => undefined
  * })
- * const { counts } = Run.run(Swarm.plan(1, { size: 1, faultyMs: 100 }), workload)
+ * const { totals } = Simulation.hunt(workload, { seeds: [1], overrides: { size: 1, faultyMs: 100 } })
  *
- * counts.done > 0 // => true
+ * totals.done > 0 // => true
  * ```
  *
  * @see `Simulation.check`, which makes one by itself

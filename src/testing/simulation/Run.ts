@@ -304,23 +304,8 @@ const makeRunning = Effect.fnUntraced(function*(
 /**
  * Runs `plan` to its end.
  *
- * **Details**
- *
  * The call is synchronous, and simulated time costs no real time. The same plan and workload give
  * the same report.
- *
- * **Example** (One seed of the key-value store)
- *
- * ```ts
- * import { KeyValueWorkload, Run, Swarm } from "titan-raft/testing"
- *
- * const report = Run.run(Swarm.plan(1, { size: 3, faultyMs: 1000 }), KeyValueWorkload.workload)
- *
- * report.violation // => undefined
- * ```
- *
- * @category running
- * @since 0.1.0
  */
 export const run = (plan: Plan, workload: Workload, options: Options = {}): Report => {
   const draws = new Draws(Math.imul(plan.seed, 0x85ebca6b) ^ 0x5bd1e995)

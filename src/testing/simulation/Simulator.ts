@@ -1,8 +1,6 @@
 /**
  * Runs an Effect program on one thread, with a simulated clock. A seed decides the order in which
  * its fibers run.
- *
- * @since 0.1.0
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -19,12 +17,7 @@ import { Draws } from "../Draws.ts"
 /**
  * The program would wait forever, because nothing can run and no timer is set.
  *
- * **Details**
- *
  * `Simulator.run` throws it. `Run.run` reports it as a violation of "Liveness".
- *
- * @category errors
- * @since 0.1.0
  */
 export class Deadlock extends Error {
   override readonly name = "Deadlock"
@@ -33,13 +26,8 @@ export class Deadlock extends Error {
 /**
  * Fibers keep waking each other, but no time passes.
  *
- * **Details**
- *
  * `Simulator.run` throws it after a million tasks and timers in one instant. `Run.run` reports it
  * as a violation of "Liveness".
- *
- * @category errors
- * @since 0.1.0
  */
 export class Livelock extends Error {
   override readonly name = "Livelock"
@@ -48,12 +36,7 @@ export class Livelock extends Error {
 /** More tasks and timers than this in one instant count as an endless loop. */
 const happeningsOfInstantMax = 1_000_000
 
-/**
- * Options that decide the order of events.
- *
- * @category options
- * @since 0.1.0
- */
+/** Options that decide the order of events. */
 export interface Options {
   readonly seed: number
   /**
@@ -67,25 +50,8 @@ export interface Options {
  * An Effect `Scheduler` that picks the next fiber at random from those that can run, and a `Clock`
  * that jumps to the next timer when none can run.
  *
- * **Gotchas**
- *
  * A simulated program must not use another clock, other randomness, or real I/O. Only then does the
  * same seed give exactly the same run. Another seed gives another interleaving.
- *
- * **Example** (Sleeping for an hour in no time)
- *
- * ```ts
- * import { Effect } from "effect"
- * import { Simulator } from "titan-raft/testing"
- *
- * const simulator = new Simulator.Simulator({ seed: 7 })
- * simulator.run(Effect.sleep("1 hour"))
- *
- * simulator.nowMs // => 3_600_000
- * ```
- *
- * @category models
- * @since 0.1.0
  */
 export class Simulator implements Scheduler.Scheduler, Scheduler.SchedulerDispatcher {
   readonly executionMode = "async" as const

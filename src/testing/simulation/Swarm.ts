@@ -115,12 +115,7 @@ export interface Overrides extends TestedLayers {
   readonly extend?: (plan: Plan) => Plan
 }
 
-/**
- * All kinds of faults.
- *
- * @category constants
- * @since 0.1.0
- */
+/** All kinds of faults. */
 export const kinds: ReadonlyArray<Kind> = [
   "Loss",
   "Duplication",
@@ -365,22 +360,7 @@ const drawActs = (
   return acts
 }
 
-/**
- * Returns the plan with only the faults and operator actions that have the given numbers.
- *
- * **Example** (A run with one of its faults)
- *
- * ```ts
- * import { Swarm } from "titan-raft/testing"
- *
- * const plan = Swarm.keeping(Swarm.plan(1), [1])
- *
- * plan.faults.map(({ number }) => number) // => [1]
- * ```
- *
- * @category combinators
- * @since 0.1.0
- */
+/** Returns the plan with only the faults and operator actions that have the given numbers. */
 export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
   const kept = new Set(numbers)
   const { drill, faults, maintenance, operator } = plan
@@ -397,19 +377,6 @@ export const keeping = (plan: Plan, numbers: ReadonlyArray<number>): Plan => {
 /**
  * Returns the numbers of all faults and operator actions of a plan, and that of its final
  * fault-tolerance check (`drill`).
- *
- * **Example** (Leaving out the first fault)
- *
- * ```ts
- * import { Swarm } from "titan-raft/testing"
- *
- * const plan = Swarm.plan(1)
- * const [first, ...others] = Swarm.numbersOf(plan)
- * const shorter = Swarm.keeping(plan, others)
- * ```
- *
- * @category getters
- * @since 0.1.0
  */
 export const numbersOf = (plan: Plan): ReadonlyArray<number> => {
   const { drill, faults, maintenance, operator } = plan
@@ -487,23 +454,7 @@ const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
   return { numbering: { firstTerm: draws.between(10, 50), clockTermMin: 10, indicesPerTerm: draws.pick([3, 20, 100]) } }
 }
 
-/**
- * Returns the plan that `seed` decides.
- *
- * **Example** (Five servers with message loss and no other faults)
- *
- * ```ts
- * import { Swarm } from "titan-raft/testing"
- *
- * const plan = Swarm.plan(1, { size: 5, kinds: ["Loss"], operator: false })
- *
- * plan.size // => 5
- * plan.faults.every(({ fault }) => fault._tag === "Loss") // => true
- * ```
- *
- * @category constructors
- * @since 0.1.0
- */
+/** Returns the plan that `seed` decides. */
 export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   OwnLayers.check(overrides)
   const draws = new Draws(Math.imul(seed, 0x9e3779b1))

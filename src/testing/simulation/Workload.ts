@@ -84,11 +84,11 @@ export interface Session {
  * **Example** (The store's clients, with a check of your own)
  *
  * ```ts
- * import { KeyValueWorkload, type Workload } from "titan-raft/testing"
+ * import { MachinesWorkload, type Workload } from "titan-raft/testing"
  *
  * const answered: Workload.Workload = {
  *   start: (options) => {
- *     const session = KeyValueWorkload.workload.start(options)
+ *     const session = MachinesWorkload.workloadOf({}).start(options)
  *     const findings = () => session.counts().done === 0 ? ["Availability: no request was answered"] : session.findings()
  *     return { ...session, findings }
  *   }

@@ -11,7 +11,7 @@ import * as Net from "node:net"
 import { command } from "../../../src/domain/Entry.ts"
 import type { Message } from "../../../src/domain/Message.ts"
 import * as PeerRpc from "../../../src/layers/peer/connections/PeerRpc.ts"
-import * as TransportHttp from "../../../src/layers/peer/TransportHttp.ts"
+import * as PeerLimits from "../../../src/layers/peer/PeerLimits.ts"
 import * as MessageCodec from "../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../src/layers/wire/MessageFrame.ts"
 import * as LogGate from "../../../src/services/observation/LogGate.ts"
@@ -96,7 +96,7 @@ for (const [kind, layer] of layers) {
       it.live("a peer that hangs is reported lost after the ping timeout", () =>
         withLog((lines) =>
           Effect.gen(function*() {
-            const { start, urls } = yield* here({ pingTimeoutMs: TransportHttp.defaults.pingTimeoutMs })
+            const { start, urls } = yield* here({ pingTimeoutMs: PeerLimits.defaults.pingTimeoutMs })
             const n2 = yield* start("n2")
             const sockets: Array<Net.Socket> = []
             const proxy = Net.createServer((near) => {

@@ -7,8 +7,9 @@ import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { encodeOpening } from "../../../src/services/machine/encoding/NamedRequests.ts"
+import { CurrentRead } from "../../../src/services/machine/interface/Requests.ts"
 import { combine } from "../../../src/services/named-machines/Combined.ts"
-import { CurrentRead, requestTo, StateMachine } from "../../../src/services/StateMachine.ts"
+import { requestTo, StateMachine } from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 type Machine = StateMachine["Service"]

@@ -2,11 +2,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import { isDeepStrictEqual } from "node:util"
-import * as Store from "../../../src/features/KeyValueStore.ts"
 import { Draws } from "../../../src/testing/Draws.ts"
 import * as History from "../../../src/testing/history/History.ts"
 import * as KeyValueModel from "../../../src/testing/history/KeyValueModel.ts"
 import * as Linearizability from "../../../src/testing/history/Linearizability.ts"
+import * as TextStore from "../../layers/kv/textStore.ts"
 import {
   at,
   del,
@@ -177,7 +177,7 @@ const drawing = (seed: number): Draw => {
 }
 
 /** Executes a request on the real store, which has no reason here to refuse it or to list keys. */
-const execute = (store: ReturnType<typeof Store.make>, asked: Recorded, index: number): History.Output => {
+const execute = (store: ReturnType<typeof TextStore.make>, asked: Recorded, index: number): History.Output => {
   const { expected, key, op, value } = asked
   const condition = expected === null ? {} : { ifRevision: expected }
   const answer = op === "get"
@@ -219,7 +219,7 @@ const drawHistory = (draw: Draw, size: Size): ReadonlyArray<Recorded> => {
     one.ns = end + 1
     return { request, effect, guess: op !== "get" && draw(5) === 0 ? draw(3) : undefined }
   })
-  const store = Store.make()
+  const store = TextStore.make()
   const revisions = new Map<string, number>()
   let index = 0
   const history: Array<Recorded> = []
@@ -268,7 +268,7 @@ const isPossible = (left: ReadonlyArray<Recorded>, positionMax: number, steps: R
   left.every(({ ok }) => ok !== true) || left.some((next, i) => {
     if (left.some(({ ok, return: end }) => ok === true && end !== null && end < next.call)) return false
     const last = steps.at(-1)?.[1] ?? 0
-    const store = Store.make()
+    const store = TextStore.make()
     for (const [request, index] of steps) execute(store, request, index)
     const rest = left.toSpliced(i, 1)
     if (next.ok === true) {

@@ -1,6 +1,7 @@
 /** Tests the checks of the changes that a leader with `keepVoters` makes by itself. */
 import { assert, it } from "@effect/vitest"
 import * as Configuration from "../../../src/domain/Configuration.ts"
+import * as ConfigurationChanges from "../../../src/domain/ConfigurationChanges.ts"
 import type { Event } from "../../../src/domain/Event.ts"
 import { becomeLeader } from "../../../src/domain/RoleChange.ts"
 import * as Turn from "../../../src/domain/Turn.ts"
@@ -28,7 +29,7 @@ const problemOf = (changes: Record<string, "Promote" | "Remove" | "Demote">, kee
   const rules = new AutomaticChanges()
   rules.saw(at(0))
   rules.saw(at(1, received("n2", answer)))
-  const next = Configuration.after(last, Object.entries(changes).map(([id, _tag]) => ({ _tag, id })))
+  const next = ConfigurationChanges.after(last, Object.entries(changes).map(([id, _tag]) => ({ _tag, id })))
   return typeof next === "string" ? assert.fail(next) : propertyOf(() => rules.check(at(replaceAfterMs), last, next))
 }
 

@@ -2,7 +2,8 @@
  * Tests the checks of membership changes with leaders that are no longer voters.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { type Configuration, joint, ofVoters } from "../../../src/domain/Configuration.ts"
+import { type Configuration, ofVoters } from "../../../src/domain/Configuration.ts"
+import { joint } from "../../../src/domain/ConfigurationChanges.ts"
 import type { LeaderState } from "../../../src/domain/NodeState.ts"
 import type { Transfer } from "../../../src/domain/Role.ts"
 import { Figure3 } from "../../../src/testing/rules/Figure3.ts"

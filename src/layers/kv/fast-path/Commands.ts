@@ -5,9 +5,6 @@ import { Revision } from "../model/Limits.ts"
 /**
  * The commands that change the store: `Put` and `Delete`. With `ifRevision` they apply only if the
  * key has that revision.
- *
- * @category schemas
- * @since 0.1.0
  */
 export const Command = Schema.TaggedUnion({
   Put: { key: Schema.String, value: Schema.Uint8Array, ifRevision: Schema.optionalKey(Revision) },
@@ -22,12 +19,7 @@ export const Command = Schema.TaggedUnion({
  */
 export type Command = typeof Command.Type
 
-/**
- * The result of a command.
- *
- * @category schemas
- * @since 0.1.0
- */
+/** The result of a command. */
 export const Result = Schema.TaggedUnion({
   Written: { revision: Revision },
   Deleted: { revision: Revision, deleted: Schema.Boolean },
@@ -48,12 +40,7 @@ export const Result = Schema.TaggedUnion({
  */
 export type Result = typeof Result.Type
 
-/**
- * The queries of the store: one key, or a range of keys in order.
- *
- * @category schemas
- * @since 0.1.0
- */
+/** The queries of the store: one key, or a range of keys in order. */
 export const Query = Schema.TaggedUnion({
   Get: { key: Schema.String },
   /**
@@ -97,12 +84,7 @@ export const Item = Schema.Struct({
  */
 export type Item = typeof Item.Type
 
-/**
- * The answer to a query.
- *
- * @category schemas
- * @since 0.1.0
- */
+/** The answer to a query. */
 export const Answer = Schema.TaggedUnion({
   Found: { value: Schema.Uint8Array, revision: Revision, version: Schema.Int },
   /** `revision` is the revision of the store's last mutation. */

@@ -1,6 +1,6 @@
 /**
  * The typed protocols of the key-value store: `wire` for the messages of Titan 0.1.0, and `store`
- * for those in `full-path/Messages.ts`. `KeyValueProtocol.ts` exports them to users.
+ * for those in `full-path/Messages.ts`.
  */
 import * as StateMachine from "../../../services/StateMachine.ts"
 import { codecs as storeCodecs } from "../full-path/Messages.ts"

@@ -4,61 +4,30 @@ import * as Schema from "effect/Schema"
 /**
  * A revision: the log index of a write, from 1. 0 means that nothing was ever written. As a
  * condition, 0 means that the key must not exist.
- *
- * @category schemas
- * @since 0.1.0
  */
 export const Revision = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
-/**
- * The maximum length of a key, in bytes of UTF-8.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The maximum length of a key, in bytes of UTF-8. */
 export const keyBytesMax = 4096
 
 /**
  * The largest value that any server accepts, in bytes, even if its own limit is set higher.
  *
- * **Details**
- *
  * The state machines apply this limit, so it must be the same on every server.
- *
- * @category constants
- * @since 0.1.0
  */
 export const valueBytesMax = 8 << 20
 
-/**
- * A server's default limit on values, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
+/** A server's default limit on values, in bytes. */
 export const valueBytesMaxDefault = 1 << 20
 
-/**
- * The maximum number of items in a list.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The maximum number of items in a list. */
 export const listLimitMax = 1000
 
-/**
- * The maximum number of items in a list if the query gives none.
- *
- * @category constants
- * @since 0.1.0
- */
+/** The maximum number of items in a list if the query gives none. */
 export const listLimitDefault = 100
 
 /**
  * The maximum size of a list's keys and values, in bytes. A single larger item is still returned.
- *
- * @category constants
- * @since 0.1.0
  */
 export const listBytesMax = 4 << 20
 
@@ -73,21 +42,7 @@ const utf8Bytes = (text: string): number => {
   return new TextEncoder().encode(text).length
 }
 
-/**
- * Returns why `key` is invalid, or `undefined` if it is valid.
- *
- * **Example** (Checking keys)
- *
- * ```ts
- * import { KeyValueProtocol } from "titan-raft"
- *
- * KeyValueProtocol.keyProblem("") // => "a key must not be empty"
- * KeyValueProtocol.keyProblem("account/7") // => undefined
- * ```
- *
- * @category validation
- * @since 0.1.0
- */
+/** Returns why `key` is invalid, or `undefined` if it is valid. */
 export const keyProblem = (key: string): string | undefined => {
   if (key.length === 0) return "a key must not be empty"
   if (!key.isWellFormed()) return "a key must be valid Unicode"
@@ -97,20 +52,7 @@ export const keyProblem = (key: string): string | undefined => {
   return `a key has at most ${keyBytesMax} bytes of UTF-8`
 }
 
-/**
- * Returns why `value` exceeds `limitBytes`, or `undefined` if it does not.
- *
- * **Example** (Checking against your own limit)
- *
- * ```ts
- * import { KeyValueProtocol } from "titan-raft"
- *
- * KeyValueProtocol.valueProblem(new Uint8Array(20), 16) // => "a value has at most 16 bytes, and this one has 20"
- * ```
- *
- * @category validation
- * @since 0.1.0
- */
+/** Returns why `value` exceeds `limitBytes`, or `undefined` if it does not. */
 export const valueProblem = (value: Uint8Array, limitBytes: number = valueBytesMax): string | undefined =>
   value.length <= limitBytes ? undefined : `a value has at most ${limitBytes} bytes, and this one has ${value.length}`
 

@@ -130,7 +130,7 @@ export class Addresses {
    * invalid address is ignored.
    */
   report(id: NodeId, url: string | undefined): void {
-    const isUsable = url !== undefined && url.length <= Configuration.addressCharactersMax
+    const isUsable = url !== undefined && url.length <= Address.addressCharactersMax
       && !("problem" in WebSocketRoute.address(url, PeerRpc.path)) && Address.addressProblem(url) === undefined
     if (!isUsable) return this.#learn(id, { reported: undefined, latest: this.#learned.get(id)?.reached })
     this.#learn(id, this.#isMove(id, url) ? { reported: url, latest: url } : { reported: url })

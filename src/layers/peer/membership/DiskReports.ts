@@ -20,8 +20,8 @@
  */
 import * as Configuration from "../../../domain/Configuration.ts"
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
-import { type DiskId, isDiskId } from "../../../services/Storage.ts"
+import { isDiskId, isNodeId, type NodeId } from "../../../domain/NodeId.ts"
+import type { DiskId } from "../../../services/Storage.ts"
 import type { NodeView } from "../../../services/Transport.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 

@@ -1,6 +1,5 @@
 /** Builds the refusals for a process that runs with another server's id, or at its address. */
-import { addressProblem } from "../../../domain/Address.ts"
-import { addressCharactersMax } from "../../../domain/Configuration.ts"
+import { addressCharactersMax, addressProblem } from "../../../domain/Address.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { copyAdvice } from "../../../services/text/CopiedServers.ts"
 import type { Contact } from "../../../services/Transport.ts"

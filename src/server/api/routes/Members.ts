@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../domain/Configuration.ts"
+import * as ConfigurationChanges from "../../../domain/ConfigurationChanges.ts"
 import * as RaftNode from "../../../services/RaftNode.ts"
 import { futureVoters } from "../../../services/status/KeptVoters.ts"
 import { listMembers } from "../../../services/status/ServerStatus.ts"
@@ -51,7 +52,7 @@ const preview = (status: RaftNode.Status, next: Configuration.Configuration) => 
     dryRun: true as const,
     before: Tolerance.summarize(now, faults),
     after: Tolerance.summarize(next, faults, futureVoters({ configuration: next, keptVoters })),
-    joint: Configuration.votersMoved(now, next) > 1
+    joint: ConfigurationChanges.votersMoved(now, next) > 1
   }
 }
 

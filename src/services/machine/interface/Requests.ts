@@ -70,23 +70,8 @@ export interface ReadContext {
 /**
  * Tells `query` of a state machine how the node got the query. It is `undefined` outside of a node.
  *
- * **When to use**
- *
  * Use it if an answer depends on how the read was confirmed, such as an answer that only the leader
  * may give. Most machines don't need it.
- *
- * **Example** (An answer that tells whether it may be old)
- *
- * ```ts
- * import { Effect } from "effect"
- * import { StateMachine } from "titan-raft"
- *
- * const query = () =>
- *   Effect.map(StateMachine.CurrentRead, (read) => Uint8Array.of(read?.isConfirmed === true ? 1 : 0))
- * ```
- *
- * @category services
- * @since 0.2.0
  */
 export const CurrentRead = Context.Reference<ReadContext | undefined>("titan/CurrentRead", {
   defaultValue: () => undefined

@@ -7,7 +7,6 @@ import * as DiskWaits from "../../../domain/DiskWaits.ts"
 import { type Event, noRequest } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { hasDiverged, isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { diskStallMs } from "../../../domain/Settings.ts"
 import type { NodeMachine } from "../../adapters/NodeMachine.ts"
 import type { LogProgress } from "../../status/LogProgress.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
@@ -122,7 +121,7 @@ export class HandOvers {
     const nowMs = now()
     if (HandOverStep.isResting(this.#history, nowMs) || hasDiverged(state) || !hasMemory(state.id)) return false
     if (isDiskFull() || diskMonitor.hungMs(state, nowMs) !== undefined) return false
-    if (applyMonitor.stall(nowMs, diskStallMs(state.settings)) !== undefined) return false
+    if (applyMonitor.stall(nowMs, DiskWaits.diskStallMs(state.settings)) !== undefined) return false
     if (progress.report(state).catchingUp !== undefined) return false
     const machines = machine.machines?.statuses?.() ?? []
     return machines.every(({ unavailable, writeProblem }) => unavailable === undefined && writeProblem === undefined)

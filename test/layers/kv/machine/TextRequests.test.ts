@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as Store from "../../../../src/features/KeyValueStore.ts"
 import { randomBelow } from "../../../domain/Given.ts"
 import { bytes } from "../store/coordinated.ts"
+import * as TextStore from "../textStore.ts"
 
 const characters = ["a", "/", "漢", "\ue000", "\uffff", "😀"]
 
@@ -10,7 +10,7 @@ describe("a list of text keys", () => {
     const below = randomBelow(3)
     const draw = () => Array.from({ length: 1 + below(3) }, () => characters[below(characters.length)]).join("")
     for (let round = 0; round < 100; round++) {
-      const store = Store.make()
+      const store = TextStore.make()
       const texts = new Set(Array.from({ length: below(20) }, draw))
       for (const key of texts) store.apply({ _tag: "Put", key, value: bytes("") }, { index: 1, term: 1 })
       for (let i = 0; i < 10; i++) {

@@ -11,7 +11,7 @@ import { codecs, groupedRequest, watchRequest } from "../../../../src/layers/kv/
 import * as WatchFrames from "../../../../src/layers/kv/full-path/WatchFrames.ts"
 import * as GuardedNode from "../../../../src/layers/teams/GuardedNode.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
-import { CurrentRead } from "../../../../src/services/StateMachine.ts"
+import { CurrentRead } from "../../../../src/services/machine/interface/Requests.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { all, bytes, get, itemsOf, make, put, txn, write } from "../store/coordinated.ts"
 import { brief, settle } from "../store/watching.ts"

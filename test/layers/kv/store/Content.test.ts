@@ -11,9 +11,9 @@ import * as Stream from "effect/Stream"
 import { deepStrictEqual } from "node:assert"
 import { Buffer } from "node:buffer"
 import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
-import * as Store from "../../../../src/features/KeyValueStore.ts"
+import * as TextStore from "../textStore.ts"
 
-type Kv = ReturnType<typeof Store.make>
+type Kv = ReturnType<typeof TextStore.make>
 
 const bytesOf = (content: Stream.Stream<Uint8Array>): Effect.Effect<Buffer> =>
   Effect.map(Stream.mkUint8Array(content), (bytes) => Buffer.from(bytes))
@@ -27,7 +27,7 @@ const piecesOf = (bytes: Uint8Array, size: number): Stream.Stream<Uint8Array> =>
   )
 
 const restoredFrom = Effect.fnUntraced(function*(bytes: Uint8Array, pieceBytes = 64 << 10) {
-  const store = Store.make()
+  const store = TextStore.make()
   yield* store.restore(piecesOf(bytes, pieceBytes))
   return store
 })
@@ -52,7 +52,7 @@ const keyOf = (n: number): string => `key/${String(n).padStart(6, "0")}`
 const put = (key: string, value: Uint8Array): Protocol.Command => ({ _tag: "Put", key, value })
 
 const filled = (keys: number, valueBytes = 100): Kv => {
-  const store = Store.make()
+  const store = TextStore.make()
   for (let i = 0; i < keys; i++) {
     const n = i * 7919 % keys
     store.apply(put(keyOf(n), new Uint8Array(valueBytes).fill(n)), { index: i + 1, term: 1 })
@@ -139,7 +139,7 @@ describe("a snapshot", () => {
 
   it.effect("is complete with keys of the maximum length", () =>
     Effect.gen(function*() {
-      const store = Store.make()
+      const store = TextStore.make()
       for (let i = 0; i < 100; i++) {
         const key = String(i).padStart(Protocol.keyBytesMax - i % 7, "k")
         store.apply(put(key, new Uint8Array(i)), { index: i + 1, term: 1 })
@@ -155,7 +155,7 @@ describe("a snapshot", () => {
 
   it.effect("has the format that Content.ts documents", () =>
     Effect.gen(function*() {
-      const store = Store.make()
+      const store = TextStore.make()
       store.apply(put("b", Uint8Array.of(9)), { index: 3, term: 1 })
       store.apply(put("é", Uint8Array.of()), { index: 4, term: 1 })
       store.apply(put("b", Uint8Array.of(7, 255)), { index: 2 ** 40 + 1, term: 1 })
@@ -180,18 +180,18 @@ describe("a snapshot", () => {
 describe("restoring", () => {
   it.effect("an empty store's snapshot gives an empty store", () =>
     Effect.gen(function*() {
-      const store = yield* restoredFrom(yield* contentOf(Store.make()))
+      const store = yield* restoredFrom(yield* contentOf(TextStore.make()))
       deepStrictEqual(told(store), { items: [], revision: 0 })
     }))
 
   it.effect("replaces everything", () =>
     Effect.gen(function*() {
       const store = filled(200)
-      const small = Store.make()
+      const small = TextStore.make()
       small.apply(put("only", Uint8Array.of(1)), { index: 7, term: 1 })
       yield* store.restore(yield* small.snapshot)
       deepStrictEqual(told(store), told(small))
-      yield* store.restore(yield* Store.make().snapshot)
+      yield* store.restore(yield* TextStore.make().snapshot)
       deepStrictEqual(told(store), { items: [], revision: 0 })
     }))
 

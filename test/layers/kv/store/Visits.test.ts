@@ -6,7 +6,7 @@ import { runInNewContext } from "node:vm"
 import type { Compare } from "../../../../src/layers/kv/full-path/Operations.ts"
 import * as ByteKeys from "../../../../src/layers/kv/store/ByteKeys.ts"
 import { shortQueryKeysMax } from "../../../../src/layers/kv/store/Visits.ts"
-import { CurrentRead } from "../../../../src/services/StateMachine.ts"
+import { CurrentRead } from "../../../../src/services/machine/interface/Requests.ts"
 import { all, bytes, get, itemsOf, make, one, put, range, remove, txn } from "./coordinated.ts"
 
 const keys = 1000

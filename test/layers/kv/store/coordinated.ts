@@ -17,7 +17,8 @@ import type {
 import type { Compare, Keys, Operation } from "../../../../src/layers/kv/full-path/Operations.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
-import { CurrentRead, StateMachine } from "../../../../src/services/StateMachine.ts"
+import { CurrentRead } from "../../../../src/services/machine/interface/Requests.ts"
+import { StateMachine } from "../../../../src/services/StateMachine.ts"
 
 /** The store of a cluster whose servers all support the newer operations. */
 export const layer: Layer.Layer<StateMachine> = Layer.fresh(

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../../src/domain/Configuration.ts"
+import * as ConfigurationHistory from "../../../../src/domain/ConfigurationHistory.ts"
 import * as PeerRpc from "../../../../src/layers/peer/connections/PeerRpc.ts"
 import { tombstoneOf } from "../../../../src/layers/peer/membership/PeerDisks.ts"
 import type * as StorageMemory from "../../../../src/layers/storage/StorageMemory.ts"
@@ -16,7 +17,7 @@ const two = Configuration.ofVoters(["n1", "n2"])
 const start = Effect.fnUntraced(function*(of: StorageMemory.Disk, first = three, urls = new Map<string, string>()) {
   const n2 = yield* startNode({ id: of.identity.nodeId, urls, disk: of, ...patient })
   let view: NodeView = {
-    configurations: Configuration.beginning({ index: 0, configuration: first }),
+    configurations: ConfigurationHistory.beginning({ index: 0, configuration: first }),
     snapshotIndex: 0,
     commitIndex: 0,
     lastIndex: 0,
@@ -40,10 +41,10 @@ const start = Effect.fnUntraced(function*(of: StorageMemory.Disk, first = three,
     append: (...added: ReadonlyArray<readonly [number, Configuration.Configuration]>) =>
       Effect.suspend(() => {
         const entries = added.map(([index, configuration]) => ({ index, configuration }))
-        return change({ configurations: Configuration.appended(view.configurations, entries) })
+        return change({ configurations: ConfigurationHistory.appended(view.configurations, entries) })
       }),
     install: (index: number, configuration: Configuration.Configuration) =>
-      change({ configurations: Configuration.beginning({ index, configuration }), snapshotIndex: index })
+      change({ configurations: ConfigurationHistory.beginning({ index, configuration }), snapshotIndex: index })
   }
 })
 

@@ -4,13 +4,14 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../../src/domain/Configuration.ts"
+import * as ConfigurationHistory from "../../../../src/domain/ConfigurationHistory.ts"
 import { Removal } from "../../../../src/layers/peer/membership/Removal.ts"
 import type { NodeView } from "../../../../src/services/Transport.ts"
 import { three } from "../../peerDisks.ts"
 import { cluster, takeLine, withLog } from "../../peerNode.ts"
 
 const viewAt = (index: number, configuration = three): NodeView => ({
-  configurations: Configuration.beginning({ index, configuration }),
+  configurations: ConfigurationHistory.beginning({ index, configuration }),
   snapshotIndex: 0,
   commitIndex: index,
   lastIndex: index,

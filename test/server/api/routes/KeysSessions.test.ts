@@ -2,7 +2,6 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Sequenced } from "../../../../src/domain/Entry.ts"
 import * as Protocol from "../../../../src/features/KeyValueProtocol.ts"
-import * as Store from "../../../../src/features/KeyValueStore.ts"
 import {
   DiskFull,
   NotLeader,
@@ -12,6 +11,7 @@ import {
   Stopped
 } from "../../../../src/services/RaftNode.ts"
 import { bytes, json, outcomeUnknown, send, start } from "../../../layers/httpRequests.ts"
+import * as TextStore from "../../../layers/kv/textStore.ts"
 
 const inSession = (session: string, sequence: string, more: Record<string, string> = {}) => ({
   "titan-session": session,
@@ -78,7 +78,7 @@ describe("a write with titan-session and titan-sequence", () => {
   it.live("gets a 400 if another kind of write had its number", () =>
     Effect.gen(function*() {
       const { node, url } = yield* start()
-      const machine = Protocol.wire.serve(Store.make())
+      const machine = Protocol.wire.serve(TextStore.make())
       const answerTo = (command: Uint8Array) =>
         Effect.map(machine.apply([{ index: 1, term: 1, command }]), ([result]) => result ?? bytes(""))
       for (
