@@ -22,6 +22,16 @@ import type { Traffic } from "./observation/Measures.ts"
 export type { Message } from "../domain/Message.ts"
 
 /**
+ * The feature levels that a peer has announced. `machines` is `undefined` if it isn't known yet.
+ *
+ * @internal
+ */
+export interface PeerSupport {
+  readonly level: number
+  readonly machines?: Readonly<Record<string, number>> | undefined
+}
+
+/**
  * A piece of a snapshot. The leader sends it to a server that is too far behind for the leader's
  * log (paper Figure 13).
  *
@@ -276,6 +286,12 @@ export class Transport extends Context.Service<Transport, {
      * their `supportedMachines`.
      */
     readonly machines?: Readonly<Record<string, number>>
+    /**
+     * Returns true for a peer that runs too old a release, whatever level is in force.
+     *
+     * @internal
+     */
+    readonly isTooOld?: (peer: PeerSupport) => boolean
   }) => void
   /**
    * Returns the feature levels that the connected servers have announced. Without this method, the

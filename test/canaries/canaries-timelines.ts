@@ -32,8 +32,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "timelines",
     bug: "a new cluster takes commands before its timeline begins",
     file: "src/services/node/own-entries/Timelines.ts",
-    find: "if (this.#hasBegun || this.#isUpgraded(state)) return false",
-    replace: "if (this.#hasBegun || !this.#isUpgraded(state)) return false",
+    find: "    if (!this.needsBatch(state)) return this.#mustWait(state) ? \"TooEarly\" : []\n",
+    replace: "    if (state.term > 0) return []\n",
     caughtBy: "tests",
     tests: cluster,
     property: /whose last member connects a moment later/

@@ -17,9 +17,8 @@ import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import { SessionExpired } from "../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { during, leaderOf } from "./cluster.ts"
-import { supporting } from "./storeVersions.ts"
 
-const start = (stateMachine = KeyValueStore.layer) => TestCluster.make({ size: 3, stateMachine, seed: 1 })
+const start = () => TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
 
 const succeeded = <A, E>(effect: Effect.Effect<A, E>, ms = 2000) =>
   Effect.flatMap(during(effect, ms), (result) => Effect.fromResult(result))
@@ -66,16 +65,6 @@ describe("the timeline of a cluster", () => {
       assert.deepStrictEqual(yield* succeeded(store.timeline), before)
     }))
 
-  it.effect("does not hold up a new cluster with a member of an earlier version, or without one", () =>
-    Effect.gen(function*() {
-      let started = 0
-      const mixed = yield* start(supporting(() => started++ === 0 ? 1 : 2))
-      yield* succeeded(KeyValueClient.make(mixed.client).put("a", "1"))
-      const partial = yield* start()
-      yield* partial.crash("n1")
-      yield* succeeded(KeyValueClient.make(partial.client).put("a", "1"), 5000)
-    }))
-
   it.effect("is awaited by watches, however late the last member connects", () =>
     Effect.gen(function*() {
       const cluster = yield* start()
@@ -114,32 +103,6 @@ describe("the timeline of a cluster", () => {
       yield* succeeded(KeyValueClient.make(cluster.client).put("a", "1"), 5000)
       const events = (yield* succeeded(pull)).flatMap((message) => WatchFrames.decode(message))
       assert.deepStrictEqual(events.map(({ _tag }) => _tag), ["Started"])
-    }))
-
-  it.effect("ends watches from the start with Compacted, if there were writes before the last member came", () =>
-    Effect.gen(function*() {
-      const cluster = yield* start()
-      yield* cluster.crash("n3")
-      const store = KeyValueClient.make(cluster.client)
-      const watch = yield* Effect.forkChild(Effect.flip(Stream.runDrain(store.watch("", { from: 1 }))))
-      const { revision } = yield* succeeded(store.put("a", "1"), 5000)
-      yield* TestClock.adjust("1 minute")
-      assert.isUndefined(watch.pollUnsafe())
-      yield* cluster.restart("n3")
-      assert.deepInclude(yield* succeeded(Fiber.join(watch), 5000), { _tag: "Compacted", revision })
-    }))
-
-  it.effect("is not awaited by watches if a member runs a version without watches", () =>
-    Effect.gen(function*() {
-      let started = 0
-      const cluster = yield* start(supporting(() => started++ === 0 ? 0 : 2))
-      const store = KeyValueClient.make(cluster.client)
-      yield* succeeded(store.put("a", "1"))
-      for (const id of cluster.ids) {
-        const watch = Stream.runHead(cluster.node(id).subscribe(everything))
-        const error = yield* succeeded(Effect.flip(watch), 0)
-        assert.deepInclude(error, { _tag: "SubscriptionFailed", reason: "Unavailable" })
-      }
     }))
 
   it.effect("lets only commands of a limited size wait", () =>

@@ -18,6 +18,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { constFalse } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -30,6 +31,7 @@ import {
   type ContactProblem,
   type Inbound,
   type PeerMessage,
+  type PeerSupport,
   Transport
 } from "../../services/Transport.ts"
 
@@ -396,10 +398,15 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
     const heardMs = new Map<NodeId, number>()
     let members: ReadonlyArray<NodeId> = []
     let inForce = 0
+    let isTooOld: (peer: PeerSupport) => boolean = constFalse
     const levelOf = (peer: NodeId): number => network.supportedLevels?.get(peer) ?? 0
-    const reachable = () => members.filter((peer) => network.problem(id, peer) === undefined)
+    const isOutdated = (peer: NodeId): boolean =>
+      network.supportedLevels?.has(peer) === true
+      && isTooOld({ level: levelOf(peer), machines: network.machines?.get(peer) })
+    const isRefused = (peer: NodeId): boolean => levelOf(peer) < inForce || isOutdated(peer)
+    const reachable = () => members.filter((peer) => network.problem(id, peer) === undefined && !isOutdated(peer))
     const contactOf = (clock: Clock.Clock) => (peer: NodeId): Contact => {
-      const problem = levelOf(peer) < inForce ? "Unwanted" : network.problem(id, peer)
+      const problem = isRefused(peer) ? "Unwanted" : network.problem(id, peer)
       const lastMs = heardMs.get(peer)
       const ageMs = problem === undefined ? 0 : lastMs === undefined ? undefined : monotonicMs(clock) - lastMs
       return { id: peer, problem, reason: problem, ageMs, roundTripMs: undefined }
@@ -408,7 +415,7 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
       Effect.sync(() =>
         network.listen(id, (event) => {
           if (event._tag === "Received") {
-            if (levelOf(event.from) < inForce) return
+            if (isRefused(event.from)) return
             heardMs.set(event.from, monotonicMs(clock))
           }
           deliver(event)
@@ -417,10 +424,11 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
     return {
       sendsAs: id,
       send: Eager.lazy((to: NodeId, message: PeerMessage) =>
-        to === id || levelOf(to) < inForce ? Effect.void : Eager.of(network, "send")(id, to, message)
+        to === id || isRefused(to) ? Effect.void : Eager.of(network, "send")(id, to, message)
       ),
       useLevels: (levels) => {
         inForce = levels.inForce
+        isTooOld = levels.isTooOld ?? constFalse
         network.supportedLevels?.set(id, levels.supported)
         network.machines?.set(id, levels.machines ?? {})
       },

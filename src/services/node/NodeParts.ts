@@ -17,6 +17,7 @@ import { FollowerTroubles } from "./cluster/FollowerTroubles.ts"
 import * as Founding from "./cluster/Founding.ts"
 import { HandOvers } from "./cluster/HandOvers.ts"
 import { Leadership, runMachineWork } from "./cluster/Leadership.ts"
+import { MinimumLevel } from "./cluster/MinimumLevel.ts"
 import * as NewServer from "./cluster/NewServer.ts"
 import * as Refusals from "./cluster/Refusals.ts"
 import { ReplacementReports } from "./cluster/ReplacementReports.ts"
@@ -174,9 +175,9 @@ export const make = Effect.fnUntraced(function*(
   base: MainLoops,
   { first, replayed, schemas }: Recovered
 ): Effect.fn.Return<NodeParts, never, Scope.Scope> {
-  const { applyMonitor, heap, id, machine, now, offer, options, persister, state, storage, transport } = base
+  const { applyMonitor, heap, machine, now, offer, options, persister, state, storage, transport } = base
   const hold = new UpgradeHold(options.holdUpgrades, state(), transport)
-  const levels = new FeatureLevels(id, machine, transport, hold, offer)
+  const levels = new FeatureLevels(base, hold, new MinimumLevel(base, hold))
   const timelines = new Timelines({ ...base, id: yield* newId, levels })
   const fork = yield* FiberSet.makeRuntime<never, void, never>()
   const leaderless = new LeaderlessClock(now)
@@ -217,8 +218,8 @@ export const make = Effect.fnUntraced(function*(
     subscriptions,
     clocks,
     agings,
-    ownEntries: new OwnEntries(sources, offer, yield* BatchClock),
-    leadership: new Leadership(),
+    ownEntries: new OwnEntries(sources, offer, yield* BatchClock, levels.minimum.isApplied),
+    leadership: new Leadership(levels.minimum.isApplied),
     pacedWrites: new PacedWrites(),
     handOvers: new HandOvers({
       ...base,
@@ -244,6 +245,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.diskMonitor,
     parts.subscriptions,
     parts.levels,
+    parts.levels.minimum,
     Founding.make(parts),
     parts.timelines,
     parts.upgrades,

@@ -11,6 +11,7 @@
  */
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
+import { levelMin, levelMinAdvice } from "../../support/Features.ts"
 import { removedText } from "../text/RemovedServers.ts"
 import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
@@ -143,7 +144,7 @@ const leader = (status: Status): Check => {
 
 /**
  * Fails if a member of a new cluster has left before the first feature level was committed. The
- * others can elect a leader, but it refuses locks, queues and all else that needs a level.
+ * others can elect a leader, but it waits for that member.
  */
 const founding = (status: Status): ReadonlyArray<Check> => {
   const absent = status.isFounding === true ? absentMembers(status) : []
@@ -152,6 +153,18 @@ const founding = (status: Status): ReadonlyArray<Check> => {
     "Start each of them, or remove it with titan member remove"
   return [check("founding", problem, "")]
 }
+
+export const describeLowLevel = ({ holders, outdated }: NonNullable<Status["lowLevel"]>): string => {
+  const problem = `this release takes no requests until the cluster uses feature level ${levelMin}`
+  if (outdated.length > 0) return `${problem}, which ${listed(outdated)} can't run. ${levelMinAdvice}`
+  return holders.length === 0
+    ? `${problem}. A leader of this release raises the level at once. ${levelMinAdvice}`
+    : `${problem}, but upgrades are held. Take a backup, and restart ${listed(holders)} without --hold-upgrades ` +
+      "(holdUpgrades). Releases before 0.7.0 can't open the data after that"
+}
+
+const level = ({ lowLevel }: Status): ReadonlyArray<Check> =>
+  lowLevel === undefined ? [] : [check("level", describeLowLevel(lowLevel), "")]
 
 /** A leader contacts only members, so a new server that knows a leader has been added. */
 const describeJoining = ({ id, leaderId, receiving }: Status): string => {
@@ -302,6 +315,7 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   ...snapshots(status),
   commits(status),
   log(status),
+  ...level(status),
   ...databases(status),
   ...trial(status),
   disk(status),

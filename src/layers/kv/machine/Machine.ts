@@ -31,7 +31,6 @@ import { type Scope, unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { LeaseClock } from "../store/Replica.ts"
 import * as Snapshots from "../store/Snapshots.ts"
-import { isRecent } from "../store/Timeline.ts"
 import { isPart } from "./DatabasePart.ts"
 import { StoreOnDisk } from "./DiskUse.ts"
 import type { Extension } from "./Extension.ts"
@@ -316,15 +315,7 @@ export const make = (
         return timeline?.clusterId === clusterId ? timeline.revision : 0
       },
       begin: (timeline) => codecs.command.encode({ _tag: "BeginTimeline", ...timeline }),
-      isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline",
-      isUpgraded: (index) => {
-        const { grants, revision, timeline } = store.state
-        // A store without a timeline comes either from an upgrade of this cluster, or from a
-        // restore or recovery, which skips many log indices. So a last write close to `index`
-        // proves an upgrade. If no key was ever written, any lease is taken as proof instead. That
-        // case is too rare to justify checking the revision of each lease.
-        return timeline === undefined && (revision === 0 ? grants.size > 0 : isRecent(revision, index))
-      }
+      isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline"
     }
   }
 }

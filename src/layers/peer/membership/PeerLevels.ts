@@ -4,10 +4,13 @@
  *
  * A server that does not support the cluster's level could not read the log, so the members
  * exchange no Raft messages with it. If such a server is not a member yet, they still answer its
- * `Hello`, so that it learns that the cluster exists.
+ * `Hello`, so that it learns that the cluster exists. The same holds for a server that supports
+ * less than `levelMin`, because a leader raises the level that far without asking.
  */
+import { constFalse } from "effect/Function"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { Transport } from "../../../services/Transport.ts"
+import type { PeerSupport, Transport } from "../../../services/Transport.ts"
+import { levelMin, levelMinAdvice } from "../../../support/Features.ts"
 import * as PeerRpc from "../connections/PeerRpc.ts"
 
 export class PeerLevels {
@@ -15,8 +18,11 @@ export class PeerLevels {
   #inForce = 0
   /** The feature level of each named state machine of this server. */
   #machines: Readonly<Record<string, number>> = {}
+  #isTooOld: (peer: PeerSupport) => boolean = constFalse
 
-  use({ inForce, machines = {}, supported }: Parameters<NonNullable<Transport["Service"]["useLevels"]>>[0]): void {
+  use(levels: Parameters<NonNullable<Transport["Service"]["useLevels"]>>[0]): void {
+    const { inForce, isTooOld = constFalse, machines = {}, supported } = levels
+    this.#isTooOld = isTooOld
     this.#machines = machines
     this.#supported = supported
     this.#inForce = inForce
@@ -42,27 +48,28 @@ export class PeerLevels {
     return (level ?? 0) < this.#inForce
   }
 
-  /**
-   * Returns a refusal if `peer` supports only a `level` below the cluster's. This server then must
-   * not talk to it.
-   */
-  problemWith(peer: NodeId, level: number | undefined): PeerRpc.Refused | undefined {
-    return this.isTooLow(level) ? new PeerRpc.Refused({ reason: "Level", message: this.#text(peer, level) }) : undefined
+  /** Returns a refusal if this server must not talk to a `peer` that has answered its call. */
+  problemWith(peer: NodeId, level = 0, machines?: PeerSupport["machines"]): PeerRpc.Refused | undefined {
+    const message = this.#problem(peer, { level, machines })
+    return message === undefined ? undefined : new PeerRpc.Refused({ reason: "Level", message })
   }
 
   /**
-   * Returns a refusal for a calling member that supports only a `level` below the cluster's. The
-   * refusal has the reason `ProtocolVersion`, because earlier versions don't know the reason
-   * `Level`.
+   * Returns a refusal for a calling member that supports too low a `level`. The refusal has the
+   * reason `ProtocolVersion`, because earlier versions don't know the reason `Level`.
    */
-  refusalOf(peer: NodeId, level: number | undefined): PeerRpc.Refused | undefined {
-    return this.isTooLow(level)
-      ? new PeerRpc.Refused({ reason: "ProtocolVersion", message: this.#text(peer, level) })
-      : undefined
+  refusalOf(peer: NodeId, level = 0): PeerRpc.Refused | undefined {
+    const message = this.#problem(peer, { level })
+    return message === undefined ? undefined : new PeerRpc.Refused({ reason: "ProtocolVersion", message })
   }
 
-  #text(peer: NodeId, level: number | undefined): string {
-    return `${peer} supports feature level ${level ?? 0}, and the cluster uses level ${this.#inForce}: ` +
+  #problem(peer: NodeId, support: PeerSupport): string | undefined {
+    if (this.#isTooOld(support)) {
+      return `${peer} runs a release that doesn't support Titan's feature level ${levelMin}, so it can't be in one ` +
+        `cluster with this release. ${levelMinAdvice}`
+    }
+    if (!this.isTooLow(support.level)) return undefined
+    return `${peer} supports feature level ${support.level}, and the cluster uses level ${this.#inForce}: ` +
       `start ${peer} with the version of the program that the other servers run`
   }
 }

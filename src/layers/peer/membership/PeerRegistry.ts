@@ -306,7 +306,7 @@ const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
     yield* remember(known, peer, diskId, "CalledDisk", reportIn(welcome))
     if (welcome.standing === "Member") known.ownDisk.accepted()
     yield* known.removal.record(peer, welcome.absentAt)
-    const tooLow = known.levels.problemWith(peer, welcome.level)
+    const tooLow = known.levels.problemWith(peer, welcome.level, welcome.machines ?? {})
     if (tooLow !== undefined) return yield* tooLow
     const problem = known.discovery.record(peer, welcome, known.addresses.own())
     yield* onCalled(known, peer, problem === undefined)

@@ -95,7 +95,8 @@ export const attempt = Effect.fnUntraced(function*(state: TransportState, outbox
   const startedMs = yield* Clock.currentTimeMillis
   let wasConnected = false
   const moved = Effect.flatMap(outbox.moved.await, () => {
-    const tooLow = outbox.level === undefined ? undefined : state.levels.problemWith(outbox.peer, outbox.level)
+    const { level, machines, peer } = outbox
+    const tooLow = level === undefined ? undefined : state.levels.problemWith(peer, level, machines)
     const hasMoved = state.addresses.of(outbox.peer) !== outbox.first
     const reason = hasMoved ? "it has a new address" : "this server calls again to report a change"
     return Effect.fail(new Moved({ message: tooLow?.message ?? reason }))

@@ -200,9 +200,8 @@ export interface SubscriptionContext {
   /**
    * Returns a stream with which a subscription waits for the cluster's timeline (see `Timelines`).
    * It ends when the timeline has begun in the state of this server, or when it can't begin until a
-   * connected member is upgraded. If `isNeeded` is false, the stream does not wait in a cluster
-   * that was upgraded from a version without timelines. If it has to wait, it first emits an empty
-   * message, so that the client learns that its subscription is open. Nodes always provide it.
+   * member is upgraded. If it has to wait, it first emits an empty message, so that the client
+   * learns that its subscription is open. Nodes always provide it.
    */
   readonly timeline?: (isNeeded: boolean) => Stream.Stream<Uint8Array>
   /**
@@ -398,9 +397,8 @@ export interface Format {
  * **Details**
  *
  * A leader that finds no timeline of its cluster writes the command `begin` before the first
- * command of a client, once the feature level allows it. The requests of a new or restored cluster
- * wait until then, but at most for some seconds if the level can't rise. Subscriptions wait only if
- * the machine uses `SubscriptionContext.timeline`.
+ * command of a client, once the feature level allows it. Requests wait until then, unless that
+ * level can't rise. Subscriptions wait only if the machine uses `SubscriptionContext.timeline`.
  *
  * @category models
  * @since 0.2.0
@@ -420,11 +418,6 @@ export interface Timelines {
   readonly begin: (timeline: { readonly id: string; readonly clusterId: string; readonly timeMs: number }) => Uint8Array
   /** Returns true for a command that `begin` has made. Nodes refuse such commands from clients. */
   readonly isBeginning: (command: Uint8Array) => boolean
-  /**
-   * Returns true if this same cluster built the state at entry `index` with an earlier version of
-   * the program, and has been upgraded since. Requests then don't wait for the timeline to begin.
-   */
-  readonly isUpgraded: (index: LogIndex) => boolean
 }
 
 /**

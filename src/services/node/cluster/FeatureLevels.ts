@@ -1,7 +1,8 @@
 /**
  * Tracks a node's feature levels: the level that its state machine supports, those that the other
  * servers support, and the one in force. A *feature level* says which commands and formats the log
- * may contain. It rises only when all members support the higher one (`domain/LevelChange.ts`).
+ * may contain. Above `levelMin` (`MinimumLevel.ts`), it rises only when all members support the
+ * higher one (`domain/LevelChange.ts`).
  *
  * A node with the key-value store has one level, which is Titan's own. If a user's machine runs
  * alone, without the store, the log holds two levels: the machine's and Titan's.
@@ -14,7 +15,7 @@ import * as LevelChange from "../../../domain/LevelChange.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { levelMax } from "../../../support/Features.ts"
+import { levelMax, levelMin } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
 import { SnapshotLevel } from "../../machine/compatibility/StateRestoring.ts"
@@ -23,19 +24,15 @@ import { announcedVersions } from "../../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
+import type { NodeBase } from "../NodePart.ts"
 import type { Announcing } from "./LevelExchange.ts"
 import { findObstacle, type Obstacle } from "./MemberSupport.ts"
+import { type MinimumLevel, titanName } from "./MinimumLevel.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
 
 type Machine = StateMachine["Service"]
 
 const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
-
-/**
- * A server announces a feature level for each of its machines, by name. It adds Titan's own level
- * to that list under this name, which no machine can have.
- */
-const titanName = "titan/level"
 
 /** Tells the machine the level that is in force. */
 export const tell = (machine: Machine, { index, level }: Levels.Raised): void => {
@@ -112,6 +109,7 @@ export class FeatureLevels {
   readonly #transport: Announcing
   readonly #offer: (event: Event) => void
   readonly hold: UpgradeHold
+  readonly minimum: MinimumLevel
   #known: Levels.Levels | undefined
   #layouts: AnnouncedLayouts.Announcement | undefined
   /**
@@ -121,11 +119,12 @@ export class FeatureLevels {
    */
   #demanded = 0
 
-  constructor(id: NodeId, machine: Machine, transport: Announcing, hold: UpgradeHold, offer: (event: Event) => void) {
+  constructor({ id, machine, offer, transport }: NodeBase, hold: UpgradeHold, minimum: MinimumLevel) {
     this.#id = id
     this.#machine = machine
     this.#transport = transport
     this.hold = hold
+    this.minimum = minimum
     this.#offer = offer
   }
 
@@ -148,24 +147,28 @@ export class FeatureLevels {
     const { levels } = state
     if (levels !== this.#known) this.#use(levels)
     this.hold.observe(state)
-    if (state.role._tag !== "Leader") return
+    if (!isLeader(state)) return
     const isOnDemand = this.#machine.levels?.risesOnDemand === true && !this.hold.isFounder
     const wanted = isOnDemand ? this.#demanded : supportedBy(this.#machine)
     const titanInForce = Levels.ofTitan(Levels.logged(levels))
     // Return early in the usual case, in which the cluster already uses the wanted levels.
     if (wanted <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
-    if (this.hold.holders(state).length > 0) return
-    const ofTitan = this.#announcedOfTitan
-    const titan = Math.max(
-      titanInForce,
-      Math.min(...Array.from(state.role.progress.keys(), (id) => ofTitan.get(id) ?? 0))
-    )
+    if (this.minimum.isMissing(state) && !this.minimum.mayRaise(state)) return
+    const members = [...state.role.progress.keys()]
+    const isHeld = this.hold.holders(state).length > 0
+    const common = (supported: ReadonlyMap<NodeId, number>): number =>
+      isHeld ? 0 : Math.min(...members.map((id) => supported.get(id) ?? 0))
     // The log stores the machine's level and Titan's in one number. Raising one must not lower the
     // other.
-    const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
-    const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(Math.min(level, wanted))]))
+    const ofMachine = Math.max(Levels.latest(levels), Math.min(wanted, common(this.announced)))
+    const ofTitan = Math.max(titanInForce, common(this.#announcedOfTitan))
+    const least = this.minimum.isMissing(state) ? levelMin : 0
+    const level = this.#titanSupported === 0
+      ? Levels.combined(Math.max(ofMachine, least), titanInForce)
+      : Levels.combined(ofMachine, Math.max(ofTitan, least))
+    const announced = new Map(members.map((id) => [id, level]))
     if (LevelChange.next(state, announced) === undefined) return
-    if (this.#transport.exchange?.confirm(state.role.progress.keys()) === false) return
+    if (this.#transport.exchange?.confirm(members) === false) return
     this.#offer({ _tag: "RaiseLevel", announced })
   }
 
@@ -277,6 +280,7 @@ export class FeatureLevels {
     this.#transport.useLevels({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),
+      isTooOld: this.minimum.isTooOld,
       machines: {
         ...(this.#titanSupported === 0 ? this.#machine.machines?.supported : { [titanName]: this.#titanSupported }),
         ...announcedVersions(this.#machine),

@@ -3,6 +3,7 @@
  * when it stops leading.
  */
 import * as Effect from "effect/Effect"
+import { constTrue } from "effect/Function"
 import type { Term } from "../../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { refusing } from "../../machine/compatibility/StartupCheck.ts"
@@ -18,17 +19,23 @@ export const isSettled = (state: NodeState): boolean =>
   isLeader(state) && state.lastApplied >= state.role.termStartIndex
 
 export class Leadership {
-  /** The current term while `isSettled` is true for this server, and otherwise `undefined`. */
+  /** The current term while the work runs, and otherwise `undefined`. */
   #term: Term | undefined
   #isClosed = false
   readonly #waiting = new Set<() => void>()
+  readonly #mayBegin: (state: NodeState) => boolean
+
+  /** The work of a leader also waits until `mayBegin` returns true. */
+  constructor(mayBegin: (state: NodeState) => boolean = constTrue) {
+    this.#mayBegin = mayBegin
+  }
 
   /** Starts or interrupts the work. Called after each turn of the node's main loop. */
   observe(state: NodeState): void {
     // The node still calls this for the turn in which it stopped. Nothing would interrupt work that
     // began now.
     if (this.#isClosed) return
-    this.#become(isSettled(state) ? state.term : undefined)
+    this.#become(isSettled(state) && this.#mayBegin(state) ? state.term : undefined)
   }
 
   /** Interrupts the work for good. Called when the server stops. */

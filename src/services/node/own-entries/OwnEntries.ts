@@ -3,6 +3,7 @@
  * `Source`, and the order of the sources is the order of their entries in the log. The turn loop
  * puts these entries before the commands of a batch, and the core gets both as one `Propose` event.
  */
+import { constTrue } from "effect/Function"
 import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
 import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
@@ -84,8 +85,16 @@ export class OwnEntries {
   readonly #slots: ReadonlyArray<Slot>
   readonly #offer: (event: Event) => void
   readonly #batchClock: BatchTimes.BatchClock | undefined
+  readonly #mayBegin: (state: NodeState) => boolean
 
-  constructor(sources: ReadonlyArray<Source>, offer: (event: Event) => void, batchClock?: BatchTimes.BatchClock) {
+  /** No source may ask for a batch until `mayBegin` returns true. */
+  constructor(
+    sources: ReadonlyArray<Source>,
+    offer: (event: Event) => void,
+    batchClock?: BatchTimes.BatchClock,
+    mayBegin: (state: NodeState) => boolean = constTrue
+  ) {
+    this.#mayBegin = mayBegin
     this.#slots = sources.map((source) => ({ source, askedTerm: undefined, retryAtMs: -Infinity, appended: origin }))
     this.#offer = offer
     this.#batchClock = batchClock
@@ -96,7 +105,7 @@ export class OwnEntries {
    * without proposals, which makes the turn loop form a batch. Called after each turn.
    */
   observe(state: NodeState, nowMs: number): void {
-    if (!isLeader(state) || !isSettled(state)) return
+    if (!isLeader(state) || !isSettled(state) || !this.#mayBegin(state)) return
     for (const slot of this.#slots) {
       const isUnapplied = slot.appended.term === state.term && slot.appended.index > state.lastApplied
       if (isUnapplied || nowMs < slot.retryAtMs || slot.source.needsBatch?.(state) !== true) continue

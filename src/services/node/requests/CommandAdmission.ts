@@ -152,6 +152,7 @@ export const make = (parts: Parts): Admit => {
     // may win an election before the core sees the command, and would then append it. The other
     // servers rely on a leader's checks, so a command that fails them is refused here.
     if (!NodeState.isLeader(state)) return answer === undefined ? accepted : refuse(notLeader(state))
+    if (!levels.minimum.isApplied(state)) return refuse(new Overloaded())
     if (answer !== undefined) {
       // This may be the retry of a command that an earlier leader with other checks has accepted.
       // Answering "not applied" could then be false. So send it through the log, where its session

@@ -4,6 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as Readiness from "../../../../src/services/status/Readiness.ts"
+import { levelMax, levelMin } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { Counter } from "../../named-machines/deployments.ts"
 
@@ -44,6 +45,16 @@ describe("a new cluster whose third server crashes before the first election", (
       yield* assertReady(cluster)
       yield* cluster.crash("n3")
       yield* assertReady(cluster)
+      const { level, titanLevel = level } = yield* cluster.node("n1").status
+      assert.strictEqual(titanLevel, levelMax)
+    }))
+
+  it.effect("begins at the minimum level if a client's request has waited in vain for that server", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withoutThird(KeyValueStore.layer)
+      yield* TestCluster.whileTimePasses(KeyValueClient.make(cluster.client).put("a", "1"))
+      yield* assertReady(cluster)
+      assert.strictEqual((yield* cluster.node("n1").status).level, levelMin)
     }))
 
   it.effect("becomes ready when the operator removes that server", () =>
@@ -54,7 +65,7 @@ describe("a new cluster whose third server crashes before the first election", (
       yield* assertReady(cluster)
     }))
 
-  it.effect("doesn't wait for that server while a member holds upgrades, because no level would follow", () =>
+  it.effect("doesn't wait for that server while a member holds upgrades, because only the minimum level can follow", () =>
     Effect.gen(function*() {
       const cluster = yield* withoutThird(KeyValueStore.layer)
       yield* assertWaiting(cluster)
@@ -62,14 +73,3 @@ describe("a new cluster whose third server crashes before the first election", (
       yield* assertReady(cluster)
     }))
 })
-
-it.effect("servers that start with data at feature level 0 are ready while a member is down", () =>
-  Effect.gen(function*() {
-    const cluster = yield* withoutThird(KeyValueStore.layer)
-    yield* TestCluster.whileTimePasses(KeyValueClient.make(cluster.client).put("a", "1"))
-    yield* assertWaiting(cluster)
-    yield* restart(cluster, "n1")
-    yield* restart(cluster, "n2")
-    yield* assertReady(cluster)
-    assert.strictEqual((yield* cluster.node("n1").status).level, 0)
-  }))
