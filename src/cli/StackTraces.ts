@@ -37,7 +37,7 @@ const translator = (script: string, mapName: string): Translate => {
     if (entry === undefined || !("originalSource" in entry) || !entry.originalSource) return position
     return `${join(script, "..", entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`
   }
-  return (text) => text.replace(new RegExp(`${script.replace(/\W/g, "\\$&")}:(\\d+):(\\d+)`, "g"), locate)
+  return (text) => text.replace(new RegExp(`${RegExp.escape(script)}:(\\d+):(\\d+)`, "g"), locate)
 }
 
 /** Replaces each position in the bundled script that a text mentions by its position in `src`. */

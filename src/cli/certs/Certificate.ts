@@ -3,6 +3,7 @@
  * SHA-256. Node can read certificates but not create them. Titan has this small module instead of a
  * general library, which would add some twenty packages (decisions/who-may-talk.md).
  */
+import * as NetAddress from "effect/net/NetAddress"
 import {
   createHash,
   createPrivateKey,
@@ -12,7 +13,7 @@ import {
   sign,
   X509Certificate
 } from "node:crypto"
-import { isIP, isIPv4 } from "node:net"
+import { isIP } from "node:net"
 import * as Der from "./Der.ts"
 
 /** A certificate and its key, as PEM. */
@@ -39,14 +40,8 @@ const extension = (id: string, isCritical: boolean, content: Uint8Array): Uint8A
 
 /** Returns the 4 bytes of an IPv4 address or the 16 of an IPv6 address. */
 const addressBytes = (address: string): Uint8Array => {
-  if (isIPv4(address)) return Uint8Array.from(address.split("."), Number)
-  // Let `URL` normalize the address. The result has only hexadecimal groups and at most one `::`,
-  // so the code below need not handle forms such as `::ffff:1.2.3.4`.
-  const canonical = new URL(`http://[${address}]`).hostname.slice(1, -1)
-  const [left = [], right = []] = canonical.split("::").map((half) => half.split(":").filter((group) => group !== ""))
-  const zeros = Array.from({ length: 8 - left.length - right.length }, () => "0")
-  const groups = [...left, ...zeros, ...right].map((group) => Number.parseInt(group, 16))
-  return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 0xff]))
+  const ip = NetAddress.ipFromStringUnsafe(address)
+  return Uint8Array.from(NetAddress.isIpv4Address(ip) ? NetAddress.ipv4ToOctets(ip) : NetAddress.ipv6ToOctets(ip))
 }
 
 const alternativeName = (name: string): Uint8Array =>

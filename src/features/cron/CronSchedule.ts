@@ -117,16 +117,17 @@ export class Occurrences {
   after(ms: number): number {
     const startMs = Math.floor(ms / 1000) * 1000 + 1000
     let change: Change | undefined
-    for (const { fromMs, offsetMs, toMs } of this.#zone.from(startMs - shiftMsMax)) {
+    for (let stretch = this.#zone(startMs - shiftMsMax);; stretch = this.#zone(stretch.toMs)) {
+      const { fromMs, offsetMs, toMs } = stretch
       if (change?.offsetMs !== offsetMs) {
         change = { atMs: fromMs, offsetBeforeMs: change?.offsetMs ?? offsetMs, offsetMs }
       }
       if (toMs <= startMs) continue
       const found = this.#since(change, Math.max(startMs, fromMs))
-      const isRepeated = this.#repeated === "later" && found + offsetMs >= toMs + this.#zone.offsetMs(toMs)
-      if (found === Infinity || (found < toMs && !isRepeated)) return found
+      if (found === Infinity || toMs === Infinity) return found
+      const isRepeated = this.#repeated === "later" && found + offsetMs >= toMs + this.#zone(toMs).offsetMs
+      if (found < toMs && !isRepeated) return found
     }
-    return Infinity
   }
 
   /**

@@ -5,5 +5,12 @@ it("a time zone that was first used under fake timers has its offset at the star
   vi.useFakeTimers({ now: new Date("2030-01-01T09:00Z") })
   const zone = ZoneOffsets.named("Africa/Nairobi")
   vi.useRealTimers()
-  assert.strictEqual(zone?.offsetMs(0), 3 * 3_600_000)
+  assert.strictEqual(zone?.(0).offsetMs, 3 * 3_600_000)
+})
+
+it("an alias that Temporal lacks has the offsets of its zone, and a zone that it lacks is refused", () => {
+  const winterMs = Date.parse("2030-01-01T00:00Z")
+  const expected = { fromMs: winterMs, toMs: Date.parse("2030-03-10T10:00Z"), offsetMs: -8 * 3_600_000 }
+  assert.deepStrictEqual(ZoneOffsets.named("PST")?.(winterMs), expected)
+  assert.isUndefined(ZoneOffsets.named("SystemV/PST8PDT"))
 })

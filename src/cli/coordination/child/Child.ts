@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
-import { constants } from "node:os"
+import { convertProcessSignalToExitCode } from "node:util"
 import { sameSignalMs } from "../../Signals.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as SignalRelay from "./SignalRelay.ts"
@@ -91,7 +91,7 @@ export class Child implements SignalRelay.Recipient {
     child.once(
       // Unlike `exit`, `close` comes only after all output has been read.
       "close",
-      (code, signal) => onEnd({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) })
+      (code, signal) => onEnd({ exitCode: code ?? (signal === null ? 128 : convertProcessSignalToExitCode(signal)) })
     )
     if (child.pid !== undefined) this.#tell({ target: { ...this.#order.target, pid: child.pid } })
   }

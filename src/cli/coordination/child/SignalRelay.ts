@@ -3,7 +3,7 @@
  * signal goes to the commands instead of ending this program.
  */
 import * as Effect from "effect/Effect"
-import { constants } from "node:os"
+import { convertProcessSignalToExitCode } from "node:util"
 import { replaceListeners, sameSignalMs } from "../../Signals.ts"
 import { ownSession } from "./ProcessTree.ts"
 
@@ -85,7 +85,7 @@ export const stopAsked: Effect.Effect<void> = Effect.callback((resume) => {
  * program received.
  */
 export const hasCaused = (exitCode: number): boolean =>
-  latest !== undefined && exitCode === 128 + constants.signals[latest]
+  latest !== undefined && exitCode === convertProcessSignalToExitCode(latest)
 
 /**
  * If a signal such as SIGTERM has ended the command, waits briefly for this program to get one too.
@@ -93,7 +93,7 @@ export const hasCaused = (exitCode: number): boolean =>
  * come first. Without the wait, that stop would look like a failure of the command.
  */
 export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
-  latest === undefined && [...stops].some((name) => exitCode === 128 + constants.signals[name])
+  latest === undefined && [...stops].some((name) => exitCode === convertProcessSignalToExitCode(name))
     ? Effect.asVoid(Effect.timeoutOption(stopAsked, sameSignalMs))
     : Effect.void
 

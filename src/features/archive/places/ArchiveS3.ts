@@ -17,7 +17,7 @@ import * as Xml from "../s3/Xml.ts"
 import * as Subfolders from "./Subfolders.ts"
 
 interface Page {
-  readonly xml: string
+  readonly xml: Xml.Element
   /** The token for the next page, if there is one. */
   readonly next: string | undefined
 }
@@ -26,9 +26,8 @@ interface Page {
  * Parses one page of a listing. Rejects a truncated page without a usable token for the next one,
  * because the objects that were left out would look like a gap in the archive.
  */
-const readPage = (token: string | undefined): Requests.Read<Page> => (answer) => {
-  const [xml] = Xml.all(answer, "ListBucketResult")
-  if (xml === undefined) return undefined
+const readPage = (token: string | undefined): Requests.Read<Page> => (xml) => {
+  if (xml?.name !== "ListBucketResult") return undefined
   if (Xml.text(xml, "IsTruncated") !== "true") return { xml, next: undefined }
   const next = Xml.text(xml, "NextContinuationToken") ?? ""
   return next === "" || next === token ? undefined : { xml, next }
@@ -46,7 +45,7 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
   const failed = failureIn(location)
 
   /** Returns the pages of ListObjectsV2 for `folder`, which must be `""` or end with `/`. */
-  const pages = (folder: string, first: Query = {}, isDeep = false): Stream.Stream<string, ArchiveError> =>
+  const pages = (folder: string, first: Query = {}, isDeep = false): Stream.Stream<Xml.Element, ArchiveError> =>
     Stream.paginate(undefined, (token: string | undefined) => {
       const from = token === undefined ? first : { "continuation-token": token }
       const query = { "list-type": "2", ...(!isDeep && { delimiter: "/" }), "prefix": prefix + folder, ...from }
@@ -61,14 +60,14 @@ const makeLists = ({ location, prefix }: Bucket, requests: Requests.Requests): L
   const startAfter = (folder: string, after: string): Query =>
     after.startsWith(`${folder}/`) && after !== `${folder}/` ? { "start-after": prefix + after } : {}
 
-  const objectsIn = (page: string): ReadonlyArray<Listed> =>
-    Xml.all(page, "Contents").map((xml) => ({
+  const objectsIn = (page: Xml.Element): ReadonlyArray<Listed> =>
+    Xml.children(page, "Contents").map((xml) => ({
       name: Xml.text(xml, "Key")?.slice(prefix.length) ?? "",
       sizeBytes: Number(Xml.text(xml, "Size"))
     }))
 
-  const foldersIn = (page: string): ReadonlyArray<string> =>
-    Xml.all(page, "CommonPrefixes").map((xml) => Xml.text(xml, "Prefix")?.slice(prefix.length, -1) ?? "")
+  const foldersIn = (page: Xml.Element): ReadonlyArray<string> =>
+    Xml.children(page, "CommonPrefixes").map((xml) => Xml.text(xml, "Prefix")?.slice(prefix.length, -1) ?? "")
 
   return {
     list: (folder, after, isDeep) =>

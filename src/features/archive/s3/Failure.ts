@@ -94,7 +94,7 @@ export const ofAnswer = (
   bucket: Bucket,
   credentials: Credentials,
   { headers, status }: { readonly status: number; readonly headers: IncomingHttpHeaders },
-  body: string
+  body: Xml.Element | undefined
 ): Failure => {
   const code = Xml.text(body, "Code") ?? ""
   const isTransient = transientCodes.has(code) || status === 408 || status === 429 || (status >= 500 && status !== 501)

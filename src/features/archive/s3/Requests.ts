@@ -26,7 +26,7 @@ export interface Request {
 }
 
 /** Extracts the result from an answer. Returns `undefined` if the answer doesn't contain it. */
-export type Read<A> = (xml: string, headers: IncomingHttpHeaders) => A | undefined
+export type Read<A> = (xml: Xml.Element | undefined, headers: IncomingHttpHeaders) => A | undefined
 
 export interface Requests {
   /** Makes one attempt, and fails unless its status is 2xx. */
@@ -122,9 +122,10 @@ export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = 
     if (cache.size > 1) cache.clear()
     const headers = yield* Effect.promise(() => sign(request, url, { ...credentials, region: bucket.region, cache }))
     const answer = yield* Exchange.send(request.method, url, headers, request.body ?? new Uint8Array())
-    const failureOf = (xml: string): Failure.Failure => Failure.ofAnswer(bucket, credentials, answer, xml)
+    const failureOf = (xml: Xml.Element | undefined): Failure.Failure =>
+      Failure.ofAnswer(bucket, credentials, answer, xml)
     if (answer.status >= 200 && answer.status < 300) return { ...answer, failureOf }
-    const failure = failureOf(yield* textOf(answer))
+    const failure = failureOf(Xml.parse(yield* textOf(answer)))
     if (Failure.refusesKeys(failure)) keys.forget?.(credentials)
     return yield* Effect.fail(failure)
   })
@@ -144,11 +145,10 @@ export const make = (bucket: Bucket.Bucket, keys: Keys, { onOutage }: Options = 
 
   const attempt = Effect.fnUntraced(function*<A>(request: Request, read: Read<A>) {
     const answer = yield* open(request)
-    const xml = yield* textOf(answer)
+    const xml = Xml.parse(yield* textOf(answer))
     // Look for an error in the body even after the status 200. When S3 completes a multipart
     // upload, it sends that status before it knows the outcome.
-    const [error] = Xml.all(xml, "Error")
-    if (error !== undefined) return yield* Effect.fail(answer.failureOf(error))
+    if (xml?.name === "Error") return yield* Effect.fail(answer.failureOf(xml))
     const value = read(xml, answer.headers) ?? (yield* Effect.fail(Failure.notS3("the answer is incomplete")))
     hasSucceeded = true
     return value

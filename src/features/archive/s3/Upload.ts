@@ -66,7 +66,7 @@ const complete = (target: Target, uploadId: string, parts: ReadonlyArray<string>
   const headers = { "content-type": "application/xml" }
   return call(
     { method: "POST", name, query: { uploadId }, headers, body, isPatient: true },
-    (xml) => Xml.all(xml, `${root}Result`)[0]
+    (xml) => xml?.name === `${root}Result` ? xml : undefined
   ).pipe(
     Effect.catch((failure) =>
       failure.code === "NoSuchUpload"

@@ -1,22 +1,18 @@
-/** Reads S3's XML, in which no element contains another one of the same name. */
+/** Reads the XML of S3's answers. */
+import * as Xml from "effect/encoding/Xml"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
 
-const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: "\"", apos: "'" }
+export { children, type Element } from "effect/encoding/Xml"
 
-const unescape = (text: string): string =>
-  text.replaceAll(/&(?:#(x[0-9a-fA-F]+|\d+)|(amp|lt|gt|quot|apos));/g, (whole, digits?: string, name?: string) => {
-    if (name !== undefined) return entities[name] ?? whole
-    const code = Number(`0${digits}`)
-    return code <= 0x10ffff ? String.fromCodePoint(code) : whole
-  })
+/**
+ * Returns the root element, or `undefined` if the body is not complete XML. S3 may send spaces
+ * first, to keep the connection of a slow request open.
+ */
+export const parse = (body: string): Xml.Element | undefined => Result.getOrUndefined(Xml.parse(body.trimStart()))
+
+/** Returns the text of the first child with this name. */
+export const text = (parent: Xml.Element | undefined, name: string): string | undefined =>
+  parent && Option.getOrUndefined(Option.map(Xml.child(parent, name), Xml.text))
 
 export const escape = (text: string): string => text.replaceAll(/[&<>]/g, (one) => `&#${one.charCodeAt(0)};`)
-
-/** Returns the XML inside each complete element with this name. */
-export const all = (xml: string, name: string): ReadonlyArray<string> =>
-  Array.from(xml.matchAll(new RegExp(`<${name}(?:\\s[^<>]*)?>(.*?)</${name}>`, "gs")), ([, inner = ""]) => inner)
-
-/** Returns the text of the first element with this name. */
-export const text = (xml: string, name: string): string | undefined => {
-  const [inner] = all(xml, name)
-  return inner === undefined ? undefined : unescape(inner)
-}

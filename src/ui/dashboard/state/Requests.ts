@@ -137,6 +137,10 @@ export interface ServerSentEvent {
   readonly data: string
 }
 
+/**
+ * Effect's `Sse.makeParser` doesn't fit here. It repeats the last id for an event without one, but
+ * `subscribe` must know that such an event has only a part of a revision.
+ */
 const parseEvent = (block: string): ServerSentEvent | undefined => {
   const fields = new Map<string, string>()
   for (const line of block.split("\n")) {
