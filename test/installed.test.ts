@@ -1,9 +1,7 @@
 /**
  * Installs the package from its tarball in an empty project, as a user would, then type-checks and
- * runs it with no other compiler settings than `strict` and NodeNext. This happens with the newest
- * Effect version that Titan knows and with the oldest that its peer range allows, because Effect's
- * modules for HTTP, RPC, command lines and encodings change between minor versions. Programs with
- * promises also run without Effect.
+ * runs it with no other compiler settings than `strict` and NodeNext. Programs with promises also
+ * run without Effect.
  *
  * After `npm ci` on the same machine, npm's cache has these packages; the registry is asked only
  * for the list of versions.
@@ -25,27 +23,15 @@ import * as LocalCluster from "./processes/LocalCluster.ts"
 const root = resolve(import.meta.dirname, "..")
 const manifest: {
   readonly exports: Readonly<Record<string, unknown>>
-  readonly dependencies: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
-  readonly peerDependencies: { readonly effect: string }
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 
-const newest = manifest.devDependencies["effect"] ?? ""
-/** The oldest version that the range allows: `^4.1.0` allows 4.1.0 and later. */
-const oldest = manifest.peerDependencies.effect.replace(/^\^/, "")
+const effect = manifest.devDependencies["effect"] ?? ""
 
-/**
- * The packages that a user installs beside Titan: Effect, a compiler and a test runner.
- * `@effect/vitest` needs an `effect` of at least its own version.
- */
-const besideTitan = (effect: string): ReadonlyArray<string> => [
-  `effect@${effect}`,
-  `@effect/vitest@<=${effect}`,
-  ...["typescript", "vitest"].map((name) => `${name}@${manifest.devDependencies[name]}`)
-]
-
-/** The one package besides Effect that the source of machines imports. */
-const sortedTree = `sorted-btree@${manifest.dependencies["sorted-btree"]}`
+/** The packages that a user installs beside Titan: Effect, a compiler and a test runner. */
+const besideTitan = ["effect", "@effect/vitest", "typescript", "vitest"].map((name) =>
+  `${name}@${manifest.devDependencies[name]}`
+)
 
 const npmInstall = ["install", "--prefer-offline", "--no-audit", "--no-fund"]
 
@@ -245,70 +231,50 @@ describe("installed in an empty project", () => {
     })), { tags: "long/package", timeout: 300_000 })
 
   it.live(
-    `with effect ${oldest}, a snapshot keeps a value that its schema rounds`,
+    `with effect ${effect}, plain schemas have Effect's bytes and values, and need no generated code`,
     () =>
       Effect.scoped(Effect.gen(function*() {
         const folder = yield* project
-        cpSync(join(root, "src"), join(folder, "src"), { recursive: true })
-        yield* run(folder, "npm", [...npmInstall, `effect@${oldest}`, sortedTree])
-        const program = `
-        import { DateTime, Schema } from "effect"
-        import { latestEncodings } from "./src/services/machine/state/LevelRules.ts"
-        import { make } from "./src/services/machine/state/StateContent.ts"
-        const { decode, encode } = make(Schema.DateTimeUtcFromHttpDate)
-        console.log(String(decode(encode(DateTime.makeUnsafe(1234), latestEncodings.snapshot)).epochMilliseconds))`
-        assert.match(yield* run(folder, "node", ["--input-type=module", "--eval", program]), /^1234$/m)
+        const program = "test/services/machine/encoding/plain/differences.ts"
+        for (const path of [program, "src/support", "src/services/machine/encoding"]) {
+          cpSync(join(root, path), join(folder, path), { recursive: true })
+        }
+        yield* run(folder, "npm", [...npmInstall, `effect@${effect}`])
+        const output = yield* run(folder, "node", ["--disallow-code-generation-from-strings", program, "500"])
+        assert.match(output, /"agrees":true,"encoded":\d{4},"decoded":\d{4}/)
       })),
     { timeout: 300_000 }
   )
 
-  for (const effect of [newest, oldest]) {
-    it.live(
-      `with effect ${effect}, plain schemas have Effect's bytes and values, and need no generated code`,
-      () =>
-        Effect.scoped(Effect.gen(function*() {
-          const folder = yield* project
-          const program = "test/services/machine/encoding/plain/differences.ts"
-          for (const path of [program, "src/support", "src/services/machine/encoding"]) {
-            cpSync(join(root, path), join(folder, path), { recursive: true })
-          }
-          yield* run(folder, "npm", [...npmInstall, `effect@${effect}`])
-          const output = yield* run(folder, "node", ["--disallow-code-generation-from-strings", program, "500"])
-          assert.match(output, /"agrees":true,"encoded":\d{4},"decoded":\d{4}/)
-        })),
-      { timeout: 300_000 }
-    )
+  it.live(
+    `with effect ${effect}, every module loads, and the examples and a server run`,
+    () =>
+      Effect.scoped(Effect.gen(function*() {
+        const folder = yield* project
+        yield* run(folder, "npm", [...npmInstall, pack().path, ...besideTitan])
+        // Fails if the installed packages do not fit together.
+        yield* run(folder, "npm", ["ls", "--all"])
+        assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
 
-    it.live(
-      `with effect ${effect}, every module loads, and the examples and a server run`,
-      () =>
-        Effect.scoped(Effect.gen(function*() {
-          const folder = yield* project
-          yield* run(folder, "npm", [...npmInstall, pack().path, ...besideTitan(effect)])
-          // Fails if the installed packages do not fit together.
-          yield* run(folder, "npm", ["ls", "--all"])
-          assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
+        // Some examples import the first package themselves. By itself, it would take the latest
+        // version of the second, which may need a newer `effect`.
+        const platform = ["platform-node", "platform-node-shared"].map((name) => `@effect/${name}@${effect}`)
+        yield* run(folder, "npm", [...npmInstall, ...platform])
 
-          // Some examples import the first package themselves. Its version 4.1.0 would take the
-          // latest of the second, which needs a newer `effect`.
-          const platform = ["platform-node", "platform-node-shared"].map((name) => `@effect/${name}@${effect}`)
-          yield* run(folder, "npm", [...npmInstall, ...platform])
+        yield* runsExamples(folder)
+        yield* run(folder, "npx", ["tsc"])
+        assert.match(yield* run(folder, "npx", ["titan", "--version"]), /\d\.\d/)
+        assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
 
-          yield* runsExamples(folder)
-          yield* run(folder, "npx", ["tsc"])
-          assert.match(yield* run(folder, "npx", ["titan", "--version"]), /\d\.\d/)
-          assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
-
-          // The README's test, and one with a simulation; the others run in the project itself.
-          const tests = [
-            "tally.test.ts",
-            "counter.test.ts",
-            ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])
-          ]
-          const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
-          assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
-        })),
-      { tags: "long/package", timeout: 300_000 }
-    )
-  }
+        // The README's test, and one with a simulation; the others run in the project itself.
+        const tests = [
+          "tally.test.ts",
+          "counter.test.ts",
+          ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])
+        ]
+        const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
+        assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
+      })),
+    { tags: "long/package", timeout: 300_000 }
+  )
 })

@@ -16,9 +16,7 @@ const maxBytes = 16 * 1024
 const HttpLive = NodeHttpServer.layerConfig(createServer, {
   host: Config.String("HOST").pipe(Config.withDefault("127.0.0.1")),
   port: Config.Port("PORT").pipe(Config.withDefault(8080)),
-  websocket: Config.succeed({ maxPayload: maxBytes }),
-  // A page never closes its WebSocket, so a stopping server would wait for it in vain.
-  gracefulShutdownTimeout: Config.succeed("1 second")
+  websocket: Config.succeed({ maxPayload: maxBytes })
 })
 
 const TitanLive = Machine.serve(

@@ -208,15 +208,6 @@ const makeListener = (
 }
 
 /**
- * A separate router for Titan. With some versions of Effect, `HttpRouter.serve` would otherwise add
- * Titan's routes to the router of the program that embeds the server.
- */
-const ownRouter: Layer.Layer<HttpRouter.HttpRouter> = Layer.provide(
-  Layer.fresh(HttpRouter.layer),
-  Layer.succeed(HttpRouter.RouterConfig, KvHttp.routerConfig)
-)
-
-/**
  * Returns the HTTP server, with Titan's routes and those that `further` builds. `further` receives
  * the server's connection tracker.
  *
@@ -280,7 +271,8 @@ export const served = <E, R>(
       Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
     )
   }))
-  return HttpRouter.serve(routes.pipe(Layer.provideMerge(further(connections)), Layer.provideMerge(ownRouter)), {
+  return HttpRouter.serve(Layer.provideMerge(routes, further(connections)), {
+    routerConfig: KvHttp.routerConfig,
     disableLogger: true,
     disableListenLog: true
   }).pipe(

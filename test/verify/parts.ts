@@ -117,7 +117,7 @@ export const long: ReadonlyArray<Part> = [
   },
   {
     name: "package",
-    about: "the types of the package and of the releases, its build, and the oldest Effect",
+    about: "the types of the package and of the releases, and its build",
     tag: "long/package"
   },
   { name: "tutorials", about: "the commands of the longest pages of the docs", tag: "long/tutorials" },

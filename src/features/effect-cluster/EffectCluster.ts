@@ -2,8 +2,6 @@
  * Storage for Effect Cluster, in the key-value store. Entities, singletons and workflows run on
  * many machines, and need no SQL database.
  *
- * It works with every version of `effect` from 4.1.0 on.
- *
  * @since 0.2.0
  */
 import * as MessageStorage from "effect/cluster/MessageStorage"
@@ -123,8 +121,8 @@ const makeMessages = Effect.fnUntraced(function*(options: Options, locks?: Shard
  * token.
  *
  * All messages are in the memory of Titan's servers. Set `retention`, or use Effect's
- * `MessageRetention` for single entity types. `MessageRetention` needs `effect` 4.1.3. A message or
- * reply can be as large as a value of the store, by default 1 MiB.
+ * `MessageRetention` for single entity types. A message or reply can be as large as a value of the
+ * store, by default 1 MiB.
  *
  * While the store is full, replies wait. After a runner gets SIGTERM, other runners continue its
  * work within a few seconds. After a runner crashes, they wait for up to `shardLockExpiration`, and

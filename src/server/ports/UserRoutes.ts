@@ -102,8 +102,7 @@ type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandl
 
 /**
  * Builds the program's routes on a separate router. Fails if a route has a path that belongs to
- * Titan. This doesn't use `HttpRouter.toHttpEffect`, which would reuse Titan's router with some
- * versions of Effect.
+ * Titan. This doesn't use `HttpRouter.toHttpEffect`, because that would not report the routes' paths.
  */
 const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>, requests: OpenRequests) =>
   Effect.gen(function*() {

@@ -13,7 +13,6 @@ import * as OtlpSerialization from "effect/observability/OtlpSerialization"
 import * as OtlpTracer from "effect/observability/OtlpTracer"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
-import * as Tracer from "effect/Tracer"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import { Tracing } from "../../services/RaftNode.ts"
@@ -22,28 +21,6 @@ import { invalid } from "../ServerError.ts"
 import * as TracingEnvironment from "./TracingEnvironment.ts"
 
 type Environment = TracingEnvironment.Environment
-
-/**
- * Returns the sampling ratio for traces that begin on this server. A trace that began in another
- * service keeps that service's sampling decision.
- */
-const parseRatio = (env: Environment): number => {
-  const sampler = env["OTEL_TRACES_SAMPLER"] ?? "parentbased_always_on"
-  if (sampler.endsWith("always_off")) return 0
-  return sampler.endsWith("traceidratio") ? Number(env["OTEL_TRACES_SAMPLER_ARG"] ?? 1) : 1
-}
-
-const sampling = (ratio: number) =>
-  Layer.effect(
-    Tracer.Tracer,
-    Effect.map(Tracer.Tracer, (inner) =>
-      Tracer.make({
-        span: (options) => {
-          const sampled = options.sampled && (Option.isSome(options.parent) || Math.random() < ratio)
-          return inner.span({ ...options, sampled })
-        }
-      }))
-  )
 
 /**
  * Returns the message of the last error in the chain of causes. It usually comes from the operating
@@ -113,21 +90,14 @@ export const layer = (
 ): Layer.Layer<never> => {
   const { env, problems } = TracingEnvironment.read(environment, Option.getOrUndefined(endpoint))
   if (!isOn(env)) return Layer.merge(off, warned(id, problems))
-  // Hide the sampler variable from Effect. Later versions of Effect read it too, and would sample a
-  // second time among the traces that `sampling` has chosen.
-  const { OTEL_TRACES_SAMPLER: _, ...others } = env
   const exporter = OtlpTracer.layerFromConfig({
     resource: { serviceVersion: version, attributes: { "service.instance.id": id } }
   }).pipe(
     Layer.provide([
       Layer.provide(reportingFailures(id), FetchHttpClient.layer),
       isJson(env) ? OtlpSerialization.layerJson : OtlpSerialization.layerProtobuf,
-      ConfigProvider.layer(ConfigProvider.fromEnvRecord(others))
+      ConfigProvider.layer(ConfigProvider.fromEnvRecord(env))
     ])
   )
-  return Layer.mergeAll(
-    Layer.provide(sampling(parseRatio(env)), exporter),
-    Layer.succeed(Tracing, true),
-    warned(id, problems)
-  )
+  return Layer.mergeAll(exporter, Layer.succeed(Tracing, true), warned(id, problems))
 }

@@ -79,6 +79,7 @@ const checks: Readonly<Record<string, Check>> = {
   OTEL_BSP_EXPORT_TIMEOUT: whole(0),
   OTEL_BSP_SCHEDULE_DELAY: whole(0),
   OTEL_BSP_MAX_EXPORT_BATCH_SIZE: whole(1),
+  OTEL_BSP_MAX_QUEUE_SIZE: whole(1),
   OTEL_RESOURCE_ATTRIBUTES: list,
   OTEL_SDK_DISABLED: oneWord("true", "false"),
   OTEL_TRACES_EXPORTER: exporters,
@@ -117,6 +118,8 @@ export const read = (
     env["OTEL_EXPORTER_OTLP_ENDPOINT"] = endpoint
     delete env["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"]
   }
+  // Effect's parser accepts fewer spellings of a number than `ratio` does.
+  if ("OTEL_TRACES_SAMPLER_ARG" in env) env["OTEL_TRACES_SAMPLER_ARG"] = String(Number(env["OTEL_TRACES_SAMPLER_ARG"]))
   const isNamed = parseNames(env["OTEL_RESOURCE_ATTRIBUTES"] ?? "")?.includes("service.name") === true
   if (!isNamed) env["OTEL_SERVICE_NAME"] ??= "titan"
   env["OTEL_TRACES_EXPORTER"] ??= "otlp"

@@ -4,6 +4,7 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as OtlpResource from "effect/observability/OtlpResource"
 import * as Option from "effect/Option"
+import * as Tracer from "effect/Tracer"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { invalidSettings } from "../../../src/cli/ExitCodes.ts"
@@ -26,6 +27,7 @@ describe("OpenTelemetry variables", () => {
         OTEL_BSP_SCHEDULE_DELAY: "soon",
         OTEL_BSP_MAX_EXPORT_BATCH_SIZE: "0",
         OTEL_RESOURCE_ATTRIBUTES: "a=%zz",
+        OTEL_BSP_MAX_QUEUE_SIZE: "many",
         OTEL_SDK_DISABLED: "yes",
         OTEL_TRACES_EXPORTER: "otpl",
         OTEL_TRACES_SAMPLER: "often",
@@ -87,8 +89,8 @@ const collector = (status: number) =>
   )
 
 describe("the sampler", () => {
-  const sampled = (environment: Record<string, string>) =>
-    Effect.replicateEffect(Effect.makeSpan("a", { root: true }), 800).pipe(
+  const sampled = (environment: Record<string, string>, options: Tracer.SpanOptions = { root: true }) =>
+    Effect.replicateEffect(Effect.makeSpan("a", options), 800).pipe(
       Effect.provide(
         Tracing.layer("n1", Option.some("http://127.0.0.1:1"), { OTEL_BSP_EXPORT_TIMEOUT: "1", ...environment })
       )
@@ -103,6 +105,21 @@ describe("the sampler", () => {
         assert.isAbove(spans.filter((span) => span.sampled).length, 300)
       }
     }))
+
+  it.live("follows the decision of a caller only if its name begins with parentbased", () =>
+    Effect.gen(function*() {
+      const parent = Tracer.externalSpan({ traceId: "1".repeat(32), spanId: "1".repeat(16), sampled: true })
+      for (const [name, expected] of [["parentbased_always_off", true], ["always_off", false]] as const) {
+        const [span] = yield* sampled({ OTEL_TRACES_SAMPLER: name }, { parent })
+        assert.strictEqual(span?.sampled, expected, name)
+      }
+    }))
+
+  it.live("starts with every spelling of a ratio", () =>
+    Effect.forEach(
+      [".5", "1.", "+0.5", "1e-9", "0x1"],
+      (ratio) => sampled({ OTEL_TRACES_SAMPLER: "traceidratio", OTEL_TRACES_SAMPLER_ARG: ratio })
+    ))
 
   it.live("keeps all traces by default, and none with always_off", () =>
     Effect.gen(function*() {

@@ -49,8 +49,8 @@ const preciseType = "Precise"
 
 const { strict } = SchemaCompiler
 
-/** Snapshots store these names, so don't change them. Effect 4.1 lacks some of these schemas. */
-const lossy = (): Readonly<Record<string, Schema.Constraint | undefined>> => ({
+/** Snapshots store these names, so don't change them. */
+const lossy = (): Readonly<Record<string, Schema.Constraint>> => ({
   BigDecimalFromString: Schema.BigDecimalFromString,
   DateTimeUtcFromDate: Schema.DateTimeUtcFromDate,
   DateTimeUtcFromHttpDate: Schema.DateTimeUtcFromHttpDate,
@@ -80,7 +80,7 @@ let lossyNames: ReadonlyMap<unknown, string> | undefined
 
 const lossyOf = ({ transformation }: SchemaAST.Link): string | undefined => {
   lossyNames ??= new Map(
-    Object.entries(lossy()).map(([name, schema]) => [schema?.ast.encoding?.[0].transformation, name])
+    Object.entries(lossy()).map(([name, schema]) => [schema.ast.encoding?.[0].transformation, name])
   )
   return lossyNames.get(transformation)
 }

@@ -73,7 +73,7 @@ const isReleased = memoize((codecOf: typeof effectCodec): boolean => {
   }
 })
 
-const advice = "Install the version of effect that ran here last, or 4.2.1, or a later version of titan-raft"
+const advice = "Install the version of effect that ran here last, or 4.2.3, or a later version of titan-raft"
 
 export const check = (codecOf: typeof effectCodec = effectCodec): Effect.Effect<void, StorageError> =>
   isReleased(codecOf) ? Effect.void : Effect.fail(refused(
