@@ -132,10 +132,10 @@ const givesDeclared = [
  * Joins each block with those that continue it into one example. Blank lines replace the rest of
  * the page, so that line numbers stay the same.
  */
-export const examplesOf = (blocks: ReadonlyArray<Block>): ReadonlyArray<Example> => {
+export const examplesOf = (blocks: ReadonlyArray<Block>, project = root): ReadonlyArray<Example> => {
   const inExamples = new Set(
-    readdirSync(join(root, "examples")).filter((name) => name.endsWith(".ts")).map((name) =>
-      readFileSync(join(root, "examples", name), "utf8").trimEnd()
+    readdirSync(join(project, "examples")).filter((name) => name.endsWith(".ts")).map((name) =>
+      readFileSync(join(project, "examples", name), "utf8").trimEnd()
     )
   )
   const programs: Array<Array<Block>> = []
@@ -170,17 +170,17 @@ export const examplesOf = (blocks: ReadonlyArray<Block>): ReadonlyArray<Example>
   })
 }
 
-const blocksIn = (page: string): ReadonlyArray<Block> => {
-  const text = readFileSync(join(root, page), "utf8")
+export const blocksIn = (page: string, project = root): ReadonlyArray<Block> => {
+  const text = readFileSync(join(project, page), "utf8")
   const own = blocksOf(page, text)
   // Only a page's own blocks import the files of another page, which checks them itself.
   if (own.length === 0) return []
   const earlier = /^<!-- files: (\S+) -->$/m.exec(text)?.[1]
-  const before = earlier === undefined ? "" : readFileSync(join(root, dirname(page), earlier), "utf8")
+  const before = earlier === undefined ? "" : readFileSync(join(project, dirname(page), earlier), "utf8")
   return [...blocksOf(page, before).filter((block) => valueOf(block, "file") !== undefined), ...own]
 }
 
-export const allBlocks = (): ReadonlyArray<Block> => pages().flatMap(blocksIn)
+export const allBlocks = (): ReadonlyArray<Block> => pages().flatMap((page) => blocksIn(page))
 
 /**
  * Writes the examples into the directory `into`. `url` replaces the addresses of servers on the
@@ -194,12 +194,12 @@ export const write = (examples: ReadonlyArray<Example>, into: string, url?: stri
 }
 
 /**
- * Writes the examples into `folder`, with a strict TypeScript configuration that allows unused
- * declarations.
+ * Writes the examples into a directory, with a strict TypeScript configuration that allows unused
+ * declarations. The configuration also includes the patterns `others`.
  */
-export const prepare = (examples: ReadonlyArray<Example>): void => {
-  rmSync(folder, { recursive: true, force: true })
-  write(examples, folder)
+export const prepare = (examples: ReadonlyArray<Example>, into = folder, others: ReadonlyArray<string> = []): void => {
+  rmSync(into, { recursive: true, force: true })
+  write(examples, into)
   const settings = {
     extends: "../tsconfig.json",
     compilerOptions: {
@@ -213,16 +213,16 @@ export const prepare = (examples: ReadonlyArray<Example>): void => {
       paths: {},
       tsBuildInfoFile: "examples.tsbuildinfo"
     },
-    include: ["**/*.ts"]
+    include: ["**/*.ts", ...others]
   }
-  writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings))
+  writeFileSync(join(into, "tsconfig.json"), JSON.stringify(settings))
 }
 
 /** Returns the compiler's errors in the written examples, with their places on the page. */
-export const typeErrors = (): ReadonlyArray<string> => {
+export const typeErrors = (written = folder): ReadonlyArray<string> => {
   const { status, stderr, stdout } = spawnSync(
     join(root, "node_modules/.bin/tsc"),
-    ["-p", join(folder, "tsconfig.json"), "--pretty", "false"],
+    ["-p", join(written, "tsconfig.json"), "--pretty", "false"],
     { cwd: root, encoding: "utf8" }
   )
   if (status === 0) return []
