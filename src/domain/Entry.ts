@@ -133,8 +133,8 @@ export const sessionOverheadBytes = 24
 
 /**
  * Bytes that each entry takes in memory in addition to its payload: its objects, its view of the
- * payload, and its place in the log. On Node 24, a decoded entry takes 200 bytes of heap, and an
- * entry proposed on this server takes 320. The memory that backs the payload adds up to 90 more.
+ * payload, and its place in the log. This is an estimate, which also covers the overhead of the
+ * memory that backs the payload.
  */
 const entryMemoryBytes = 350
 

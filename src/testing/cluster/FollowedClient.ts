@@ -31,6 +31,7 @@ const ownFolder = import.meta.url.replace(/^file:\/\/|testing\/cluster\/[^/]*$/g
 
 /**
  * Returns the first stack frame of a call that is outside Titan, such as "at shop.test.ts:12:5".
+ * It reads the text of the stack trace, because Vitest applies its source maps only to that.
  */
 const placeOf = (site: CallSite): string =>
   String(site.stack).split("\n").slice(1).find((frame) => !frame.includes(ownFolder))?.trim() ?? "of Titan"

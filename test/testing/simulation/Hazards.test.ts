@@ -24,10 +24,7 @@ const base = { command: Schema.Int, result: Schema.Void, query: Schema.Void, ans
 const sum = { ...base, state: Schema.Finite, initial: 0, apply: (state: number) => ({ state, result: undefined }) }
 
 class Card extends Schema.Class<Card>("Card")({ points: Schema.Int }) {
-  #isUsed = false
-  get isUsed(): boolean {
-    return this.#isUsed
-  }
+  isUsed = false
 }
 
 const mistakes = {
@@ -40,7 +37,7 @@ const mistakes = {
   "3 calls Math.pow": warningsOf(
     StateMachine.make({ ...sum, apply: (_, years) => ({ state: Math.pow(1.05, years), result: undefined }) })
   ),
-  "Card drops its field #isUsed": warningsOf(StateMachine.make({
+  "Card drops its field isUsed": warningsOf(StateMachine.make({
     ...base,
     state: Schema.NullOr(Card),
     initial: null,

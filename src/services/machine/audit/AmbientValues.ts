@@ -66,7 +66,8 @@ const sources: ReadonlyArray<Source> = [
 
 /**
  * Returns the place from which `called` was called. It sets `stackTraceLimit` itself, because
- * simulations turn stack traces off.
+ * simulations turn stack traces off. `util.getCallSites` would give wrong lines under Vitest, which
+ * applies its source maps only to the text of a stack trace.
  */
 const callerOf = (called: Function): string | undefined => {
   const { stackTraceLimit } = Error

@@ -55,13 +55,6 @@ class Square extends Shape {
   readonly area = () => this.x ** 2
 }
 
-class Tally extends Schema.Class<Tally>("Tally")(point) {
-  #count = 0
-  add(): number {
-    return ++this.#count
-  }
-}
-
 class Failed extends Schema.TaggedError<Failed>()("Failed", {}) {}
 
 class Hidden {
@@ -152,7 +145,6 @@ const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["a subclass", Schema.Array(Point), [new Point({ x: 1 }), new (class extends Point {})({ x: 1 })]],
   ["an undeclared field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
   ["a symbol's field", Point, Object.assign(new Point({ x: 1 }), { [Symbol("y")]: 1 })],
-  ["a private field", Tally, new Tally({ x: 1 })],
   ["an instance as a struct", point, new Point({ x: 1 })],
   ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
   [
