@@ -16,6 +16,9 @@ const dist = join(import.meta.dirname, "../dist")
  */
 const serverParts = /[\\/](?:promiseServers|Dashboard|WorkloadReader|routes[\\/]Sql)\.js$/
 
+/** The databases, with the code for old logs, which a server imports when it first meets one. */
+const databaseParts = /[\\/]sql[\\/]server[\\/](?:Databases|legacy[\\/]\w+)\.js$/
+
 await build({
   input: join(dist, "promise.js"),
   platform: "node",
@@ -29,7 +32,13 @@ await build({
     dir: dist,
     // The hash keeps a running program from loading a part of a version that was installed later.
     chunkFileNames: "promise/chunks/[name]-[hash].js",
-    codeSplitting: { groups: [{ name: "client", tags: ["$initial"] }, { name: "server", test: serverParts }] },
+    codeSplitting: {
+      groups: [
+        { name: "client", tags: ["$initial"] },
+        { name: "server", test: serverParts },
+        { name: "databases", test: databaseParts }
+      ]
+    },
     polyfillRequire: false,
     // V8 keeps and reads other text with two bytes for each character.
     charset: "ascii",

@@ -110,7 +110,7 @@ export const messages = (lease: number) => {
     }),
     ...encodeAll<Sql.Query>("query", toDatabase(Sql.queries.encode), {
       Read: ["read", { statement }],
-      Rehearse: ["write", { work }],
+      Rehearse: ["read", { work }],
       Fetch: ["read", { ticket: "t" }],
       Revision: ["read", {}],
       Reads: ["read", { statements: [statement], repeated: 0, keeps: "Never" }]

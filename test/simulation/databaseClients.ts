@@ -1,16 +1,11 @@
-/** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3. */
+/** Runs the programs of `databaseModel.ts`. */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Access from "../../src/features/sql/client/Access.ts"
-import { conflict, fromFailure } from "../../src/features/sql/client/DatabaseError.ts"
-import { toResult, toStatement } from "../../src/features/sql/client/Statements.ts"
-import { StorePart, storeRefusal, toStorePart } from "../../src/features/sql/client/StorePart.ts"
 import * as Database from "../../src/features/sql/Database.ts"
-import * as Messages from "../../src/features/sql/model/Messages.ts"
 import { toRow } from "../../src/features/sql/model/Rows.ts"
 import * as Txn from "../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
-import * as NamedRequests from "../../src/services/machine/encoding/NamedRequests.ts"
 import type { Coverage } from "./databaseHistory.ts"
 import { reads, type Row, type Statement, type Step, type Write } from "./databaseModel.ts"
 
@@ -113,49 +108,6 @@ export const perform = Effect.fnUntraced(function*(clients: Clients, write: Writ
     return { rowid: first?.lastInsertRowid }
   }
   return { n: (yield* shop.batch(statements))[0]?.rows[0]?.[0] }
-})
-
-/** Rehearses all statements so far for each one, and then sends them with their results. */
-export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, write: Write) {
-  const access = Access.make(clients.client, "shop")
-  const circumstances = yield* access.circumstances
-  const steps = new Array<Messages.Statement>()
-  const part = new StorePart()
-  const encoded = ({ sql, values }: Statement) => toStatement(sql, values) as Messages.Statement
-  const failure = (outcome: Messages.Outcome | undefined) =>
-    outcome?._tag === "StoreRefused"
-      ? storeRefusal(outcome.reply)
-      : Effect.fail(outcome?._tag === "Failed" ? fromFailure(outcome) : conflict(1))
-  const execute = Effect.fnUntraced(function*(sql: string, values?: Database.Values) {
-    const statement = encoded({ sql, values } as Statement)
-    const outcome = yield* access.ask({
-      _tag: "Rehearse",
-      work: { ...circumstances, statements: [...steps, statement] }
-    })
-    if (outcome._tag === "Failed") steps.push({ ...statement, seen: { code: outcome.code } })
-    const result = outcome._tag === "Rehearsed" ? outcome.results.at(-1) : undefined
-    if (result === undefined) return yield* failure(outcome)
-    const { changes, digest, lastInsertRowid } = result
-    steps.push({ ...statement, seen: { changes, lastInsertRowid, ...(digest && { digest }) } })
-    return toResult(result, 0)
-  })
-  const append = (sql: string) => Effect.sync(() => void steps.push({ sql, values: [], seen: {} }))
-  const include = (txn: Txn.Operation<unknown>) => Effect.map(toStorePart(txn), (one) => part.include(one))
-  const tx: Transaction = {
-    execute,
-    store: (operation) => include(Txn.all(operation)),
-    require: (condition) => include(Txn.if(condition).then()),
-    savepoint: Effect.as(append("savepoint one"), { rollback: append("rollback to one") })
-  }
-  const row = write.kind === "transaction" ? yield* runProgram(clients, write, tx) : undefined
-  const statements = row === undefined ? (stepsOf(write) as Array<Statement>).map(encoded) : steps
-  const command = { _tag: "Write", work: { ...circumstances, statements }, proof: { schema: 0, sqlite: 0 } } as const
-  const reply = yield* clients.client.propose(
-    NamedRequests.encode("sql.shop", Messages.encodeCommand(command, part.command()))
-  )
-  const outcome = Messages.orUndefined(() => Messages.replies.decode(reply))
-  if (outcome?._tag === "Again") return yield* Effect.die(new Error("a client of level 3 can't read Again"))
-  return outcome?._tag === "Done" ? row ?? { n: outcome.results[0]?.rows[0]?.[0] } : yield* failure(outcome)
 })
 
 /** Reads the state twice at the leader's writer, in one transaction. */

@@ -21,7 +21,6 @@ export const noCoverage = () => ({
   commitsWithTurn: 0,
   commitsWithoutTurn: 0,
   commitsAfterLostTurn: 0,
-  commitsOfLevel3: 0,
   groups: 0,
   caughtErrors: 0,
   dropped: 0,
@@ -105,7 +104,6 @@ const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => 
     if (outcome === "Again" && isAfterRefusal && end?.size !== undefined) coverage.misfitsAfterRefusal++
     if (outcome === "Several") coverage.groups++
     if (outcome === "Failed") coverage.failuresInLog++
-    if (outcome === "Done" && command.isForLevel3 === true) coverage.commitsOfLevel3++
     partTerm = end === undefined && outcome !== "Again" ? term : undefined
     if (outcome !== "Again") isAfterRefusal = outcome === "StoreRefused" && hasStorePart
   }

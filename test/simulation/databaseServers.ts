@@ -11,7 +11,7 @@ import { join } from "node:path"
 import * as Store from "../../src/features/KeyValueStore.ts"
 import { PartWriter } from "../../src/features/sql/pages/ChangedPages.ts"
 import * as Machine from "../../src/features/sql/server/Machine.ts"
-import { loadStatements } from "../../src/features/sql/server/Replica.ts"
+import { loadLegacy } from "../../src/features/sql/server/Replica.ts"
 import type { EarlyCommand, NodeAccess } from "../../src/services/machine/interface/EarlyWork.ts"
 import { type Committed, StateMachine } from "../../src/services/StateMachine.ts"
 import { StartingNode } from "../../src/testing/cluster/Nodes.ts"
@@ -19,7 +19,7 @@ import type { Draws } from "../../src/testing/Draws.ts"
 import type { DatabaseHistory } from "./databaseHistory.ts"
 
 // A node with a damaged file looks for the tables of level 3 in it.
-await Effect.runPromise(loadStatements)
+await Effect.runPromise(loadLegacy)
 
 /** Ends parts after a few pages, so that small writes are large. Call the result to undo it. */
 export const shrinkParts = (pagesMax: number): () => void => {

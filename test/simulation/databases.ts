@@ -25,7 +25,7 @@ import { type Client, drawMode } from "../../src/testing/simulation/Clients.ts"
 import type { RequestFailure } from "../../src/testing/simulation/SessionClient.ts"
 import type { Overrides } from "../../src/testing/simulation/Swarm.ts"
 import type { Session, Workload } from "../../src/testing/simulation/Workload.ts"
-import { type Clients, isRefusal, perform, performAtLevel3, readTwice } from "./databaseClients.ts"
+import { type Clients, isRefusal, perform, readTwice } from "./databaseClients.ts"
 import { commandOf, type Coverage, DatabaseHistory, type Event, noCoverage, type Sent } from "./databaseHistory.ts"
 import { allEvents, drawGroup, drawWrite, reads, type Row, setUp, type Write } from "./databaseModel.ts"
 import { programsOf, shrinkParts } from "./databaseServers.ts"
@@ -133,12 +133,8 @@ class Requests {
   readonly #change = Effect.fnUntraced(function*(this: Requests, client: Client, write: Write) {
     const callNs = this.#nowNs()
     if (write.isOrder === true) this.#order = write.tag
-    const isAtLevel3 = ["single", "batch", "transaction"].includes(write.kind) && client.draws.happens(0.15)
     const request = (clients: Clients) => {
-      const performed: Effect.Effect<Row | undefined, unknown> = (isAtLevel3 ? performAtLevel3 : perform)(
-        clients,
-        write
-      )
+      const performed: Effect.Effect<Row | undefined, unknown> = perform(clients, write)
       return Effect.catchIf(performed, isRefusal, () => Effect.undefined)
     }
     const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, [write])

@@ -6,15 +6,18 @@ import { loadedBy } from "../imports.ts"
 import { assertNone, importsOf, linesWhere, sources, targetOf, withoutDocstrings } from "./tree.ts"
 
 /**
- * Returns the modules that Node loads with a module. `import type` and `import()` load nothing at
- * that time, but `import { type A }` does.
+ * Returns the modules that a module's own statements load. `import type` and `import()` load
+ * nothing at that time, but `import { type A }` does.
  */
+const loadedDirectly = (file: string): ReadonlyArray<string> => {
+  const statements = withoutDocstrings(file).matchAll(/^(?:import|export) (?:(?:\{[^}]*\}|\*.*) from )?"(\..+)"/gm)
+  return Array.from(statements, ([, specifier = ""]) => targetOf(file, specifier))
+}
+
+/** Returns all modules that Node loads with a module. */
 const loadedWith = (entry: string): ReadonlyArray<string> => {
   const loaded = new Set([entry])
-  for (const file of loaded) {
-    const statements = withoutDocstrings(file).matchAll(/^(?:import|export) (?:(?:\{[^}]*\}|\*.*) from )?"(\..+)"/gm)
-    for (const [, specifier = ""] of statements) loaded.add(targetOf(file, specifier))
-  }
+  for (const file of loaded) for (const target of loadedDirectly(file)) loaded.add(target)
   return [...loaded]
 }
 
@@ -60,8 +63,10 @@ describe("only servers with databases load SQLite", () => {
     (entry) => assertNone(loadedWith(entry).filter(isOfDatabases))
   )
 
-  it("a server with databases loads the rules of old logs only on demand", () => {
-    assertNone(loadedWith("src/features/sql/server/Databases.ts").filter((file) => file.includes("/sql/legacy/")))
+  it("only import() leads into the folders with the rules of old SQL logs", () => {
+    const isLegacy = (file: string): boolean => /\/sql\/(?:.+\/)?legacy\//.test(file)
+    assert.isNotEmpty(sources.filter(isLegacy))
+    assertNone(sources.filter((file) => !isLegacy(file) && loadedDirectly(file).some(isLegacy)))
   })
 
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {

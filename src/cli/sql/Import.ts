@@ -14,7 +14,6 @@ import { CommandFailed, unavailable, usageError } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as DumpText from "./DumpText.ts"
 import { reading, refusal } from "./ImportErrors.ts"
-import * as RowImport from "./legacy/RowImport.ts"
 import * as LocalFile from "./LocalFile.ts"
 import * as ResultFormats from "./ResultFormats.ts"
 import { turnsOffKeys } from "./Run.ts"
@@ -53,7 +52,6 @@ export const open = Effect.fnUntraced(function*(origin: LocalFile.Origin) {
   return { ...origin, path: isDatabase ? yield* LocalFile.freeze(origin) : (yield* LocalFile.load(origin, file)).path }
 })
 
-/** Uploads the file as a whole. Returns `undefined` if the servers are too old for uploads. */
 const upload = Effect.fnUntraced(
   function*(client: Access.Client, name: string, { file, isScript = false, path }: Opened, mayOverwrite: boolean) {
     const { bytes, read } = yield* LocalFile.toSource(file, path)
@@ -69,7 +67,6 @@ const upload = Effect.fnUntraced(
     )
     if (process.stderr.isTTY) yield* Effect.forkScoped(Effect.forever(Effect.delay(progress, progressMs)))
     const imported = yield* Imports.run(client, name, { bytes, read: counting }, mayOverwrite).pipe(
-      Effect.catchTag("NoUploads", () => Effect.undefined),
       Effect.mapError((error) => {
         if (error._tag === "UploadLost") return lost()
         const isRefused = error._tag === "DatabaseError" && refusingReasons.has(error.reason)
@@ -83,7 +80,7 @@ const upload = Effect.fnUntraced(
         )
       )
     )
-    for (const warning of imported?.warnings ?? []) yield* StandardError.warn(ResultFormats.visible(warning))
+    for (const warning of imported.warnings) yield* StandardError.warn(ResultFormats.visible(warning))
     return imported
   },
   Effect.scoped
@@ -91,19 +88,9 @@ const upload = Effect.fnUntraced(
 
 export const run = Effect.fnUntraced(
   function*(client: Access.Client, name: string, opened: Opened, mayOverwrite: boolean) {
-    const { extensions, file, path } = opened
-    const byRows = Effect.gen(function*() {
-      // This fallback for old servers also runs if the database doesn't exist, because the upload
-      // is then refused in the same way. Check with a query that the database exists before reading
-      // the file, or the user might get a misleading error about the file.
-      yield* Effect.mapError(Database.make(client, name).all("select 1"), ResultFormats.toFailed)
-      const source = yield* RowImport.open(file, path, extensions)
-      yield* LocalFile.checkQuotes(opened, path)
-      return yield* new RowImport.RowImport(client, name, file, source).run(mayOverwrite)
-    })
-    const { rows, tables } = (yield* upload(client, name, opened, mayOverwrite)) ?? (yield* Effect.scoped(byRows))
+    const { rows, tables } = yield* upload(client, name, opened, mayOverwrite)
     return {
-      json: { database: name, file, tables, rows },
+      json: { database: name, file: opened.file, tables, rows },
       text: `imported ${counted(tables, "table")} with ${counted(rows, "row")} into database ${name}`
     }
   }
@@ -149,6 +136,6 @@ export const runDump = Effect.fnUntraced(function*(client: Access.Client, name: 
   if (present.some((one) => dump.names.has(one.name.toLowerCase()))) return false
   // Upload only a dump that turns foreign keys off. Any other must run as a script, which checks
   // the foreign keys of each statement and prints its results.
-  if (dump.isMigration && (yield* upload(client, name, dump, false)) !== undefined) return true
+  if (dump.isMigration) return yield* Effect.as(upload(client, name, dump, false), true)
   return yield* Effect.as(LocalFile.checkQuotes(dump, dump.path), false)
 })

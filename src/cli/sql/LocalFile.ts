@@ -19,9 +19,6 @@ import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as DumpText from "./DumpText.ts"
 import { cannotRead, reading, refusal } from "./ImportErrors.ts"
 
-export const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
-  openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
-
 /** The file to import, as messages name it, and the SQLite extensions that it needs. */
 export interface Origin {
   readonly file: string
@@ -48,7 +45,7 @@ const scratchPath = Effect.map(
 
 const connect = ({ extensions, file }: Origin, path: string, options: DatabaseSyncOptions) =>
   Effect.acquireRelease(
-    reading(file, () => opened(path, options, extensions)),
+    reading(file, () => openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })),
     (database) => Effect.sync(() => database.close())
   )
 
@@ -192,7 +189,7 @@ export const load = Effect.fnUntraced(
 /**
  * Fails if a definition in the schema uses double quotes for a string, which the servers' SQLite
  * doesn't accept. The leader checks an uploaded file for that, so call this function only if the
- * content is sent as statements or rows instead.
+ * content is sent as statements instead.
  */
 export const checkQuotes = Effect.fnUntraced(function*(origin: Origin, path: string) {
   const lenient = yield* connect(origin, path, { readOnly: true, enableDoubleQuotedStringLiterals: true })

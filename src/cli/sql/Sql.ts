@@ -49,7 +49,7 @@ const parameters = {
   extensions: Flag.String("database-extension").pipe(
     Flag.atLeast(0),
     Flag.withDescription(
-      "With --import: PATH of a SQLite extension that a dump needs, or a file below feature level 5; may be repeated"
+      "With --import: PATH of a SQLite extension that a dump needs; may be repeated"
     )
   ),
   export: PlainFlag.optionalText(

@@ -96,7 +96,7 @@ export class Connection {
   }
 
   #optionsOfSeveral(isReadOnly = false): Writes.Options {
-    return { ...this.#options(isReadOnly), ...(this.#host.database()?.keepsResults() && { keepsResults: true }) }
+    return { ...this.#options(isReadOnly), keepsResults: true }
   }
 
   #readPhase(): ReadPhase {
@@ -138,7 +138,6 @@ export class Connection {
    * statements and the commit in separate requests.
    */
   #whole(statements: ReadonlyArray<Statement>, inSteps: Running): Running {
-    const options = this.#optionsOfSeveral()
     let failed: Required<Ran> | undefined
     const run: Access["run"] = (...request) =>
       Effect.map(this.#access.run(...request), (outcome) => {
@@ -146,7 +145,7 @@ export class Connection {
         failed = { results: outcome._tag === "Stopped" ? outcome.results : [], error: fromFailure(outcome) }
         return { ...outcome, _tag: "Failed" }
       })
-    return Writes.send({ ...this.#access, run, hasOneCommand: true }, statements, options).pipe(
+    return Writes.send({ ...this.#access, run, hasOneCommand: true }, statements, this.#optionsOfSeveral()).pipe(
       Effect.map(({ results }) => afterBegin({ results: [...results, noResult] })),
       Effect.catchTag("DatabaseError", (cause): Running => {
         if (failed === undefined || cause.reason === "TimeLimit") return Effect.fail(cause)
@@ -154,7 +153,7 @@ export class Connection {
         // limit, or its only statement is refused when it runs alone. `inSteps` has neither
         // problem, so retry with it.
         const mayPass = cause.reason === "Limit" || (cause.reason === "Refused" && statements.length === 1)
-        if (mayPass || options.keepsResults !== true) return inSteps
+        if (mayPass) return inSteps
         const { error, results } = failed
         return Effect.flatMap(this.#open(false), (open) => Effect.map(open.abort(error, results), afterBegin))
       })

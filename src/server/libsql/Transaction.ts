@@ -219,21 +219,12 @@ export class Transaction {
    * keeps reading from its snapshot.
    */
   lock(given: Statements): Running {
-    return Effect.onError(this.#lock(this.#together(given)), () => this.#unlock)
-  }
-
-  /**
-   * Returns the statements that can go in one request. Without `keepsResults`, as at feature level
-   * 4, that is only the first one, because the leader might not report which of several statements
-   * has failed.
-   */
-  #together(given: Statements): Statements {
-    return this.#circumstances.keepsResults === true ? given : given.slice(0, 1)
+    return Effect.onError(this.#lock(given), () => this.#unlock)
   }
 
   /** Runs one or more statements from the start of `given` at the leader. */
   write(given: Statements): Running {
-    if (this.#steps !== undefined) return this.#underLock(this.#steps, this.#together(given))
+    if (this.#steps !== undefined) return this.#underLock(this.#steps, given)
     const locked = Effect.catchIf(
       this.lock(given),
       ({ _tag }) => _tag !== "LibsqlError" && _tag !== "TooLarge",

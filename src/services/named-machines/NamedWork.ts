@@ -40,12 +40,11 @@ export const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHo
     NamedRequests.find(machines, command)?.machine.nodeHooks?.early
   return {
     early: {
-      levelFor: (command) => workFor(command)?.levelFor(NamedRequests.requestIn(command)),
+      isEarly: (command) => workFor(command)?.isEarly(NamedRequests.requestIn(command)) === true,
       voided: (command) => {
         const { name, request } = NamedRequests.decode(command)
         return NamedRequests.encode(name, workFor(command)?.voided(request) ?? request)
       },
-      tooNew: (command, reply) => workFor(command)?.tooNew?.(NamedRequests.requestIn(command), reply) ?? reply,
       sizesOf: (command) => workFor(command)?.sizesOf?.(NamedRequests.requestIn(command)),
       isContinuation: (command) => workFor(command)?.isContinuation?.(NamedRequests.requestIn(command)) === true,
       run: (given) => {

@@ -224,8 +224,7 @@ describe("the state of a stream", { tags: "slow" }, () => {
       "insert into child values (2)": "SQLITE_CONSTRAINT FOREIGN KEY constraint failed",
       "insert into parent values ('a')": "SQLITE_MISMATCH datatype mismatch",
       "select * from missing": "SQLITE_ERROR no such table: missing",
-      "select zeroblob(1e8)":
-        "SQLITE_TOOBIG string or blob too big; a text, blob or row has at most 32 MiB, or 8 MiB before feature level 5"
+      "select zeroblob(1e8)": "SQLITE_TOOBIG string or blob too big; a text, blob or row has at most 32 MiB"
     }
     for (const [sql, expected] of Object.entries(errors)) {
       const { error } = await stream.send(execute(sql))

@@ -27,15 +27,13 @@ const count = "select count(*) from t"
 
 describe("the transaction of a stream", { tags: "slow" }, () => {
   for (const failing of [insert(1), "insert or rollback into t (v) values (1)", "attach 'x' as x"]) {
-    test(`runs a failing batch once, and gets the same results from an old leader: ${failing}`, ({ open, sent }) =>
+    test(`runs a failing batch once, and returns the results before the failure: ${failing}`, ({ open, sent }) =>
       Effect.gen(function*() {
         const steps = transaction([insert(1), count, failing, insert(2)]).batch.steps as Array<Step>
-        for (const isNew of [true, false]) {
-          const endings = yield* open(isNew ? {} : { keepsResults: () => false }).batch(steps)
-          const shown = endings.map((one) => one instanceof LibsqlError ? "fails" : one?.rows.join())
-          assert.deepStrictEqual(shown, ["", "", "1", "fails", undefined, undefined, ""])
-          assert.strictEqual(sent.runs === 1, isNew)
-        }
+        const endings = yield* open().batch(steps)
+        const shown = endings.map((one) => one instanceof LibsqlError ? "fails" : one?.rows.join())
+        assert.deepStrictEqual(shown, ["", "", "1", "fails", undefined, undefined, ""])
+        assert.strictEqual(sent.runs, 1)
         assert.strictEqual(yield* last(open(), count), "0")
       }))
   }

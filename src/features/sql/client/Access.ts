@@ -18,7 +18,6 @@ import * as NamedRequests from "../../../services/machine/encoding/NamedRequests
 import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { machinePrefix, statementBytes } from "../model/Limits.ts"
 import {
   encodeCommand,
@@ -86,23 +85,6 @@ const secureSeed = (): Uint8Array => {
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
 /**
- * Turns an old leader's refusal of a command into an error that names the servers to upgrade. The
- * names come from the servers' status, because the old leader's refusal doesn't list them.
- */
-const explainUnreadable = (
-  { status = Effect.succeed([]) }: Client,
-  error: Malformed
-): Effect.Effect<never, Malformed> =>
-  Effect.flatMap(status, (all) => {
-    const levels = all.flatMap((one) => one._tag === "Up" ? Object.entries(one.status.supportedLevels ?? {}) : [])
-    const servers = [...new Set(levels.flatMap(([id, level]) => level < firstLevel.pages ? [id] : []))].toSorted()
-    const message = `not applied: writes to databases need feature level ${firstLevel.pages}: upgrade ${
-      servers.join(" ")
-    }`
-    return Effect.fail(servers.length === 0 ? error : new Reply.Malformed({ message, reason: "TooNew", servers }))
-  })
-
-/**
  * Returns an effect that finds the cluster's id and timeline. It asks the servers until one has
  * answered, and then keeps that answer.
  */
@@ -157,6 +139,19 @@ const accept = (name: string, outcome: Outcome): Effect.Effect<Outcome, SqlFailu
     ? Effect.fail(full(name))
     : Effect.succeed(outcome)
 
+/**
+ * Decodes a reply of a database. Its requests need no further feature level, so the refusal
+ * `TooNew` means that a server lacks the database.
+ */
+export const readReply = <A>(
+  reply: Uint8Array,
+  codec: { readonly decode: (reply: Uint8Array) => A }
+): Effect.Effect<A, DatabaseError | Malformed> =>
+  reply[0] === Reply.understood ? Effect.succeed(codec.decode(reply)) : Effect.mapError(
+    Reply.read(reply, codec),
+    (error) => error.reason === "TooNew" ? new DatabaseError({ reason: "NoDatabase", message: error.message }) : error
+  )
+
 const proposing = (client: Client, name: string) => (given: Run, way: Way, store?: Uint8Array, revise?: Revise) => {
   const encode = (run: Run, isPolled: boolean): Uint8Array =>
     NamedRequests.encode(
@@ -177,13 +172,7 @@ const direct = (client: Client, name: string): Access => {
   const propose = proposing(client, name)
   const waiters = new TransactionQueue()
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
-    reply[0] === Reply.understood ? accept(name, replies.decode(reply)) : Effect.mapError(
-      Reply.read(reply, replies),
-      (error) =>
-        databaseReason(error) === "NoDatabase"
-          ? new DatabaseError({ reason: "NoDatabase", message: error.message })
-          : error
-    )
+    reply[0] === Reply.understood ? accept(name, replies.decode(reply)) : readReply(reply, replies)
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> => {
     const bytes = NamedRequests.encode(machine, queries.encode(query))
     return bytes.length > statementBytes.max
@@ -191,13 +180,7 @@ const direct = (client: Client, name: string): Access => {
       : Effect.flatMap(readWith(client, bytes, reading), decode)
   }
   const send = (given: Run, way: Way, store?: Uint8Array, revise?: Revise): Effect.Effect<Outcome, SqlFailure> =>
-    Effect.flatMap(
-      Effect.suspend(() => propose(given, way, store, revise)),
-      (reply) =>
-        reply[0] === Reply.unreadable[0]
-          ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
-          : decode(reply)
-    )
+    Effect.flatMap(Effect.suspend(() => propose(given, way, store, revise)), decode)
   const groups = new WriteBatching((given, revise) => send(given, "shared", undefined, revise))
   const run: Access["run"] = (given, way, store) => {
     const isWrite = given.holdMs === undefined && store === undefined
@@ -230,7 +213,9 @@ const direct = (client: Client, name: string): Access => {
       return Effect.catchEager(
         asked,
         (error) =>
-          databaseReason(error) === "UnusableFile" ? SlowQueries.ask((one) => read(one, {}), query) : Effect.fail(error)
+          error._tag === "Malformed" && error.reason === "Failed"
+            ? SlowQueries.ask((one) => read(one, {}), query)
+            : Effect.fail(error)
       )
     },
     run,

@@ -61,7 +61,7 @@ const lookalike = /[\u00a0\u200b\u202f\u2018\u2019\u201c\u201d]/
 /** Advice for those errors of SQLite that have a different remedy in Titan. */
 const remedies: ReadonlyArray<readonly [RegExp, string]> = [
   [/^cannot VACUUM from within/, "run vacuum alone, because a batch, migration or file is one transaction"],
-  [/^string or blob too big/, "a text, blob or row has at most 32 MiB, or 8 MiB before feature level 5"],
+  [/^string or blob too big/, "a text, blob or row has at most 32 MiB"],
   [/^no such module: /, "check the name, or give every server the extension (extensions, --database-extension)"],
   [/^(?:no such|unknown) function: /, "check the name, or give every server the function or its extension"]
 ]

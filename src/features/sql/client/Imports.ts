@@ -8,7 +8,6 @@
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as NamedRequests from "../../../services/machine/encoding/NamedRequests.ts"
-import * as Reply from "../../../services/machine/encoding/Reply.ts"
 import { machinePrefix } from "../model/Limits.ts"
 import { type UploadCommand, uploadCommands, uploadIdleMs, uploadReplies } from "../model/UploadMessages.ts"
 import * as Access from "./Access.ts"
@@ -29,10 +28,7 @@ export interface Imported {
 /** The upload was lost before the import, as after a change of the leader. Nothing was imported. */
 export class UploadLost extends Data.TaggedError("UploadLost") {}
 
-/** Some servers are too old for uploads, so nothing was imported. */
-export class NoUploads extends Data.TaggedError("NoUploads") {}
-
-type Failure = SqlFailure | UploadLost | NoUploads
+type Failure = SqlFailure | UploadLost
 
 /** Sends one command of an upload to the leader, and returns the id of the upload. */
 type Send = (command: UploadCommand) => Effect.Effect<string, Failure>
@@ -58,8 +54,7 @@ const sending = (client: Access.Client, name: string): Send =>
     // An unknown outcome counts as a lost upload, because an upload alone never changes the
     // database.
     const encoded = yield* Effect.catchTag(proposed, "OutcomeUnknown", () => new UploadLost())
-    if (encoded[0] !== Reply.understood) return yield* new NoUploads()
-    const reply = uploadReplies.decode(encoded)
+    const reply = yield* Access.readReply(encoded, uploadReplies)
     if (reply._tag === "Accepted") return reply.id
     if (reply._tag === "Lost") return yield* new UploadLost()
     if (reply._tag === "OverLimit") return yield* full(name)

@@ -112,8 +112,6 @@ export class OpenTransaction {
   #circumstances: Omit<Work, "statements">
   #state: State
   #onFirst: Options["onFirst"]
-  /** True once a leader has refused `acceptsTentative`, because its release is too old for it. */
-  isTentativeRefused = false
 
   constructor(access: Access, circumstances: Omit<Work, "statements">, options: Options) {
     const { holdMs, isTiedToConnection = false, usesSnapshot = false } = options
@@ -194,7 +192,7 @@ export class OpenTransaction {
     const holdMs = this.#connection !== undefined && !isHeld ? firstLockHoldMs : this.#state.holdMs
     // A transaction that only reads and has no lock asks for no tentative results, because it would
     // need a further request at its end to confirm them.
-    const isTentative = this.#options.acceptsTentative === true && !this.isTentativeRefused && to < shortSteps
+    const isTentative = this.#options.acceptsTentative === true && to < shortSteps
       && added.some(({ sql }) => holdMs > 0 || changesRows(sql))
     return {
       kind: isTentative ? "Tentative" : isLast ? "Final" : "Partial",
@@ -216,10 +214,6 @@ export class OpenTransaction {
       {
         onSuccess: (outcome) => Effect.succeed(this.#note(request, outcome)),
         onFailure: (error) => {
-          if (kind === "Tentative" && error._tag === "Malformed") {
-            this.isTentativeRefused = true
-            return this.#exchange({ ...request, kind: "Partial" })
-          }
           const isLost = error._tag === "OutcomeUnknown" || error._tag === "SessionExpired"
           // The request's outcome is unknown. Unless it is a commit, it can't have changed the
           // database, so it is safe to give up the turn and send the statements again.
@@ -400,9 +394,8 @@ export class OpenTransaction {
   readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
     if (this.#circumstances.isMigration === true) return Effect.void
     this.#circumstances = { ...this.#circumstances, isMigration: true }
-    // A leader at feature level 4 can't restart the transaction under the same lock. So with such a
-    // leader, or without the lock, release the transaction. The next request then begins it anew.
-    if (this.#state.phase._tag !== "Holding" || this.#circumstances.keepsResults !== true) return this.release
+    // Without the lock, release the transaction. The next request then begins it anew.
+    if (this.#state.phase._tag !== "Holding") return this.release
     this.#state = step(this.#state, { _tag: "Rewound" })
     return Effect.void
   })

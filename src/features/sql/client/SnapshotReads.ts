@@ -2,7 +2,7 @@
  * Sends the reads of a batch, or of a transaction before its first write. They see one state of the
  * database, and take no lock. They run on a "reader", a read-only connection of a server. A result
  * of `undefined` tells the caller to send them to the "writer" instead, the leader's connection for
- * writes. That happens with servers at feature level 4, for example.
+ * writes.
  *
  * A reader can keep a snapshot of the database open for a transaction, until `transactionIdleMs`
  * passes without a read. Without a snapshot, each request repeats the earlier reads, and has a

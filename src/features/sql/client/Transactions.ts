@@ -308,13 +308,6 @@ const secondHoldMs = 500
 const readingAttemptsMax = 5
 
 /**
- * A leader at feature level 4 refuses requests for tentative results (see `Attempt.confirm`). After
- * such a refusal, this many attempts don't ask for them. The client then asks again, in case the
- * leader was upgraded.
- */
-const plainAttemptsMax = 1000
-
-/**
  * The ways in which `begin` takes the write lock:
  *
  * - `Locked` has the lock until the transaction ends.
@@ -353,7 +346,6 @@ const beginOnce: (access: Access, wanted: Mode, observe: UnusedLockWarning.Obser
 
 export const make = (access: Access, name: string): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const observe = UnusedLockWarning.make(name)
-  let plainAttempts = 0
   const contentions = new TextCache<Contention>()
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     const { isNested, untilFree } = yield* Nesting.of(access)
@@ -373,7 +365,7 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
         takesNoLock = isNested || !contention.needsLock()
         return takesNoLock ? undefined : holdMs
       }
-      const acceptsTentative: boolean = !hasFailedToConfirm && --plainAttempts < 0
+      const acceptsTentative: boolean = !hasFailedToConfirm
       const options: Options = takesNoLock
         ? { holdMs: 0, onFirst, usesSnapshot: count > 1, acceptsTentative, untilFree }
         : { holdMs, acceptsTentative, untilFree }
@@ -384,7 +376,6 @@ export const make = (access: Access, name: string): Pick<Service.Database, "tran
       // Always end the attempt, even if this fiber is interrupted. A function that uses promises
       // keeps running after an abort, and its next statement must fail.
       const exit = yield* Effect.ensuring(Effect.tap(ran, () => attempt.confirm()), attempt.rollback)
-      if (steps.isTentativeRefused) plainAttempts = plainAttemptsMax
       hasFailedToConfirm ||= attempt.hasFailedToConfirm
       if (count < readingAttemptsMax && attempt.hasConflict && steps.isReading) attemptsWithoutLock++
       else if (takesNoLock) contention?.note(attempt.hasConflict)

@@ -161,9 +161,8 @@ export class Connection {
   }
 
   /**
-   * Lowers the limit for a row to `answerBytesMax`. The connection for writes needs this while some
-   * servers are at feature level 4, because they can't read longer rows. A read-only connection in
-   * the server's own thread needs it too, because longer rows would block that thread.
+   * Lowers the limit for a row to `answerBytesMax`, for a read-only connection in the server's own
+   * thread. Longer rows would block that thread.
    */
   refuseLongRows(): void {
     this.#rowBytesMax = answerBytesMax

@@ -18,7 +18,7 @@ import {
 } from "../pages/ChangedPages.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
 import { frameBytes, frameHeadBytes, readPage, scanFrames, walBytes } from "../pages/Wal.ts"
-import type { ChangePacker } from "./ChangePacker.ts"
+import { ChangePacker } from "./ChangePacker.ts"
 
 /**
  * The number of frames that one read fetches from the WAL, into a buffer called the *window*. Most
@@ -43,7 +43,7 @@ export class PageDiff {
   readonly #files: { readonly main: number; readonly wal: number }
   /** Asks SQLite for the number of committed frames. */
   readonly #committed: () => number
-  readonly #packer: ChangePacker | undefined
+  readonly #packer = new ChangePacker()
   readonly #out = new PartWriter()
   /** The latest frame of each page, or 0 if the main file has it. */
   readonly #frameOf = new Uint32List()
@@ -57,8 +57,7 @@ export class PageDiff {
   size: number
   freePages: number
 
-  constructor(path: string, size: number, freePages: number, committed: () => number, packer?: ChangePacker) {
-    this.#packer = packer
+  constructor(path: string, size: number, freePages: number, committed: () => number) {
     this.#files = { main: openSync(path, "r"), wal: openSync(`${path}-wal`, "r+") }
     this.#committed = committed
     this.size = size

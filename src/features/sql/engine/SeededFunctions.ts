@@ -1,7 +1,6 @@
 /**
  * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has
- * the same results. Tests need that. So do clients and logs of feature level 3, at which the same
- * write runs more than once.
+ * the same results. Tests need that. So do logs of feature level 3, whose writes every server runs.
  */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"

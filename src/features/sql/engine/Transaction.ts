@@ -63,17 +63,6 @@ const checkReferringRows = (connection: Connection, table: string): void => {
 }
 
 /**
- * Returns true for the last transaction of an import that a client sends as rows, in several
- * migrations (`RowImport.ts`). That transaction must also check the foreign keys of the rows from
- * the earlier ones. Released clients mark it only by a final `select 1`. Other migrations end with
- * a script, or with a replayed statement, which has `seen`.
- */
-const endsRowImport = (statements: Work["statements"]): boolean => {
-  const last = statements.at(-1)
-  return last?.sql === "select 1" && last.isScript !== true && last.seen === undefined
-}
-
-/**
  * Returns true if the default of a column may call `changes()` or `last_insert_rowid()`. It
  * searches the schema's text, because SQLite before 3.54 hides a default from the authorizer.
  */
@@ -286,10 +275,9 @@ export class Transaction extends Execution {
   }
 
   /** Commits the transaction. Throws if a check refuses it, as for a deferred foreign key. */
-  commit({ isUnchecked, statements }: Work): void {
+  commit({ isUnchecked }: Work): void {
     if (this.#isMigration && isUnchecked !== true) {
-      const before = endsRowImport(statements) ? undefined : this.#violations
-      refuseAdded(before ?? noViolations, findViolations(this.connection))
+      refuseAdded(this.#violations ?? noViolations, findViolations(this.connection))
     }
     if (this.#sharesCommit) this.connection.own("release member").run()
     else this.#commitAlone()

@@ -15,6 +15,7 @@ import {
   decodeWork,
   groups,
   noResult,
+  oldClient,
   orUndefined,
   type Outcome,
   replies,
@@ -24,7 +25,6 @@ import {
 import { codeOf, keywordOf } from "../model/SqlText.ts"
 import type { Stamp } from "../pages/PageLedger.ts"
 import { Authorizer } from "./Authorizer.ts"
-import { ChangePacker } from "./ChangePacker.ts"
 import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
@@ -56,11 +56,6 @@ const task = struct(
         commits: flag
       }
     ),
-    /**
-     * Asks for a dry run: the writer runs the statements, rolls them back, and replies with
-     * `Rehearsed`. Clients of feature level 3 ask for a dry run before they send a write.
-     */
-    isRehearsal: flag,
     hasStorePart: flag,
     /** The budget of disk space, for this task and the later ones. */
     budget,
@@ -98,8 +93,6 @@ export interface Options {
   readonly freePages: number
   readonly bytesMax: number
   readonly isRecorded: boolean
-  /** True if all servers can read changes that `ChangePacker.ts` has compressed. */
-  readonly isPacked: boolean
   /**
    * If true, the time and the random numbers come from each request, so that a second run of it has
    * the same results.
@@ -133,6 +126,13 @@ const unreadable = Uint8Array.of(1)
 const isVacuum = ({ statements: [first, second] }: Work): boolean =>
   first !== undefined && second === undefined && first.isScript !== true && keywordOf(first.sql) === "vacuum"
   && /^[\s;]*vacuum(?:\s+main)?[\s;]*$/i.test(codeOf(first.sql))
+
+/**
+ * Returns true for a step of an import by rows, as the command line of 0.2.0 sends it. Such a step
+ * relies on a later one to check its foreign keys, which no longer happens.
+ */
+const isRowImport = ({ isUnchecked, statements, stream }: Work): boolean =>
+  isUnchecked === true && stream === undefined && statements[0]?.upload === undefined
 
 const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
 
@@ -179,10 +179,8 @@ export class Writer {
       pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
       additions
     )
-    if (!options.isPacked) connection.refuseLongRows()
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
-    const packer = options.isPacked ? new ChangePacker() : undefined
-    this.#differences = new PageDiff(path, size, freePages, committed, packer)
+    this.#differences = new PageDiff(path, size, freePages, committed)
     this.#firstBytes = this.#differences.walBytes
     this.#progress = openSync(`${path}-task`, "w")
     this.#parts = {
@@ -259,17 +257,6 @@ export class Writer {
       isHeld,
       reply: replies.encode({ _tag: "Open", ...outcome, ...(skipped > 0 && { skipped }) })
     }
-  }
-
-  #rehearse(transaction: Transaction, work: Work): Answer {
-    const executed = this.#execute(transaction, work)
-    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed, work)
-    this.#end()
-    const results = executed.results.map((one, i) => withDigest(one, work.statements[i]))
-    const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
-    const isBrief = isWrite && !mayChangeSchema && work.isMigration !== true &&
-      !(this.#options.isTimed && spentMs > callMs)
-    return unchanged({ _tag: "Rehearsed", results, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite })
   }
 
   /**
@@ -355,14 +342,15 @@ export class Writer {
   }
 
   #perform(task: Task): Answer {
-    const { groupMs, isRehearsal = false, open, skip } = task
+    const { groupMs, open, skip } = task
     if (groupMs !== undefined) {
       this.#end()
       return this.#performGroup(orUndefined(() => groups.decode(task.work)) ?? [], groupMs)
     }
     const work = decodeWork(task.work)
     if (work === undefined) return { _tag: "Unchanged", reply: unreadable }
-    const isLast = open === undefined && !isRehearsal
+    if (isRowImport(work)) return { _tag: "Unchanged", reply: oldClient }
+    const isLast = open === undefined
     if (skip === undefined && isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
     // If the client turns its open transaction into a migration, it sends all its statements again.
     // Start over without foreign keys then. The client keeps its lock.
@@ -371,7 +359,6 @@ export class Writer {
     if (transaction === undefined) return unchanged({ _tag: "Again" })
     if (open?.commits === true) return this.#tryCommit(transaction, work, open)
     if (open !== undefined) return this.#step(transaction, work, open, skip)
-    if (isRehearsal) return this.#rehearse(transaction, work)
     const { changes, outcome } = this.#commit(transaction, work, task)
     if (outcome._tag !== "Done") return unchanged(outcome)
     const reply = replies.encode(outcome)

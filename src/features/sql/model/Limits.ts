@@ -21,8 +21,8 @@ export const answerValuesMax = 2 << 20
 export const statementBytes = { min: 1 << 20, max: 32 << 20 } as const
 
 /**
- * The most bytes of a row up to feature level 4. It also limits the result of a command in a log of
- * statements, and of a read that runs in the server's own thread.
+ * The most bytes of a row and of a result in a log of statements, and in a read that runs in the
+ * server's own thread.
  */
 export const answerBytesMax = 8 << 20
 
@@ -113,8 +113,7 @@ export const reconnectMs = 1000
 
 /**
  * A request's `holdMs` says how long other writes wait for the transaction's next statement. This
- * special value asks for the write lock. A leader at feature level 4 treats it as an ordinary
- * `holdMs`, and lowers it to its own maximum.
+ * special value asks for the write lock.
  */
 export const lockHoldMs = 2 ** 31 - 1
 

@@ -81,13 +81,13 @@ const workOptions = {
    * rebuilt. A migration also gets a longer time limit than ordinary statements (`isLong`).
    */
   isMigration: flag,
-  /** This migration is a step of an import, and a later step checks the foreign keys. */
+  /** This migration doesn't check the foreign keys at its end. */
   isUnchecked: flag
 }
 
 /**
  * Statements of one transaction. `timeMs` and `seed` fix the results of SQL's time and random
- * functions. Only tests and clients of level 3 use these two fields.
+ * functions. Only tests and logs of level 3 use these two fields.
  */
 const work = struct(
   { timeMs: count, seed: bytes, statements: list(statement) },
@@ -100,7 +100,7 @@ const work = struct(
     stream: struct({ changes: count, lastInsertRowid: value }),
     /**
      * Asks for the outcome `Stopped` if a statement fails after others have run, so that the client
-     * gets their results. Needs feature level 5.
+     * gets their results.
      */
     keepsResults: flag
   }
@@ -118,8 +118,8 @@ const workOfLevel3: Format<Work> = struct({
 }, workOptions)
 
 /**
- * Describes the database in which a write had its trial run (`Rehearse`). Up to feature level 3,
- * the write fails with `Conflict` unless the database still matches when the write is applied.
+ * Describes the database in which a write of level 3 had its trial run. The write fails with
+ * `Conflict` unless the database still matches when the write is applied.
  */
 const proof = struct({
   /** A number that changes with the schema. */
@@ -191,16 +191,14 @@ const run = struct(
 export type Run = TypeOf<typeof run>
 
 const command = union({
-  /**
-   * A write as clients of feature level 3 send it. Up to that level, it goes into the log as it is,
-   * and every server runs its statements.
-   */
+  /** A write in a log of level 3, whose statements every server runs. Leaders refuse new ones. */
   Write: struct({ work: workOfLevel3, proof }),
   /** Asks the leader to run statements. This command never enters the log; `Pages` does instead. */
   Run: run,
   /**
    * Changed pages, which only leaders write (`ChangedPages.ts`). They apply to the version `base`.
-   * The new version consists of `serial` and the term of the log entry.
+   * The new version consists of `serial` and the term of the log entry. Only logs of earlier
+   * releases have `isForLevel3`.
    */
   Pages: struct({ base: version, serial: count, part: bytes }, { isForLevel3: flag })
 })
@@ -208,9 +206,7 @@ export type Command = TypeOf<typeof command>
 
 const query = union({
   Read: struct({ statement }),
-  /**
-   * A trial run: runs statements and rolls them back. Clients of level 3 send it before a write.
-   */
+  /** The trial run that clients of level 3 send before a write. Servers refuse it. */
   Rehearse: struct({ work }),
   /** Asks for the outcome of a slow query. */
   Fetch: struct({ ticket: text }),
@@ -250,7 +246,7 @@ export type Subscription = TypeOf<typeof subscription>
 const result = struct(
   { columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value },
   {
-    /** The hash of the rows, for clients of level 3 and for libSQL streams. */
+    /** The hash of the rows, for libSQL streams. */
     digest: bytes,
     /**
      * The positions of real numbers such as 2.0, which are encoded like integers (`wholeRealsOf`).
@@ -304,16 +300,8 @@ const outcome = union({
    * because the client has them already.
    */
   Done: struct({ revision: count, results }),
-  Rehearsed: struct({
-    results,
-    proof,
-    /**
-     * True for a quick write that can't change the schema. The client may send the same SQL texts
-     * again without rehearsing them.
-     */
-    isBrief: flag,
-    isWrite: flag
-  }),
+  /** Unused. It stays because a case's position is its number in stored replies. */
+  Rehearsed: struct({}),
   Failed: failure,
   /** A replayed statement has a result that differs from its `seen`. */
   Conflict: struct({}),
@@ -413,6 +401,12 @@ export const decodeWork = (encoded: Uint8Array): Work | undefined =>
 
 export const failed = (reason: Failure["reason"], message: string): Uint8Array =>
   replies.encode({ _tag: "Failed", reason, code: 0, position: 0, message })
+
+/** The reply to a request that only releases before 0.7.0 send. */
+export const oldClient: Uint8Array = failed(
+  "Refused",
+  "this client is too old for the servers; upgrade it to Titan 0.7.0 or later"
+)
 
 export const timeLimit = (limitMs: number): Uint8Array =>
   failed(

@@ -16,7 +16,6 @@ import {
   toFrame
 } from "../engine/ProcessCalls.ts"
 import { type Additions, type Returned, withCall } from "../engine/UserFunctions.ts"
-import { Writer } from "../legacy/Writer.ts"
 import { addStatements, open, type Opened, type Opening, type Role } from "./ConnectionKinds.ts"
 
 const input = 3
@@ -41,8 +40,6 @@ process.on("exit", () => process.kill(process.pid, "SIGKILL"))
 // Write the cache of `NODE_COMPILE_CACHE` now. Node would write it only at a normal exit, which
 // this process never has. Deno lacks this function.
 process.getBuiltinModule("node:module").flushCompileCache?.()
-
-addStatements(Writer)
 
 const send = (pipe: number, frame: Buffer): void => {
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
@@ -75,12 +72,16 @@ const timed = (call: Call): Answer => {
   return { ...perform(() => opened ??= open(opening as Opening), call), ms: performance.now() - beganMs }
 }
 
-const frames = new Frames<Opening | Call>()
-for (;;) {
-  let spentMs = 0
-  for (const message of receive(input, frames)) {
-    if ("role" in message) opening = withCall(message, callServer)
-    else {
+const serve = async (): Promise<never> => {
+  const frames = new Frames<Opening | Call>()
+  for (;;) {
+    let spentMs = 0
+    for (const message of receive(input, frames)) {
+      if ("role" in message) {
+        if (message.role === "Statements") addStatements((await import("../legacy/Writer.ts")).Writer)
+        opening = withCall(message, callServer)
+        continue
+      }
       const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
       if (message.canWait === true) spentMs += answer.ms ?? 0
       send(output, answerToFrame(answer))
@@ -89,3 +90,6 @@ for (;;) {
     }
   }
 }
+
+// The build makes a script of this module, and a script can't use `await` at its top level.
+void serve()

@@ -56,6 +56,14 @@ const decodeHeader = (header: Buffer): Header => {
   return { index: header.readDoubleBE(1), term: header.readDoubleBE(9), mainBytes: header.readDoubleBE(17) }
 }
 
+/** Returns the path of the temporary copy from which a leader converts a database to pages. */
+export const convertedCopyOf = (path: string): string => `${path}-converted`
+
+/** Removes that copy, which stays behind if the server crashes. */
+export const removeConvertedCopy = (path: string): void => {
+  for (const end of ["", "-journal"]) Fs.rmSync(convertedCopyOf(path) + end, { force: true })
+}
+
 /** Runs a file operation until it succeeds, or its error is fatal. */
 export type Persist = <A>(operation: Effect.Effect<A, FileError>) => Effect.Effect<A>
 

@@ -18,6 +18,7 @@ import type { Additions } from "../engine/UserFunctions.ts"
 import { databaseDefaults } from "../model/Limits.ts"
 import {
   failed,
+  oldClient,
   orUndefined,
   queries,
   type Query,
@@ -32,9 +33,9 @@ import { type DatabaseOptions } from "../model/Options.ts"
 import { phrases } from "../model/ReleasedTexts.ts"
 import { DatabaseHealth } from "./DatabaseHealth.ts"
 import { diskUseOf } from "./DiskUse.ts"
+import { removeConvertedCopy } from "./Files.ts"
 import { lacksRoom } from "./leader/DatabaseLeader.ts"
 import { Writes } from "./leader/Writes.ts"
-import { removeCopy } from "./legacy/PageConversion.ts"
 import type { MigrationGate } from "./migrations/MigrationGate.ts"
 import { Exports } from "./reads/Exports.ts"
 import * as LocalDatabase from "./reads/LocalDatabase.ts"
@@ -112,6 +113,7 @@ const answering = (
   })
   writes.drainReads = () => transactions.drain()
   const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
+    if (query._tag === "Rehearse") return Effect.succeed(oldClient)
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (query._tag === "Revision") {
       return Effect.succeed(replies.encode({ _tag: "Done", revision: replica.revision, results: [] }))
@@ -122,11 +124,7 @@ const answering = (
     // The database may change before this read runs. Reading a later state is linearizable too,
     // because the caller is still waiting.
     return Effect.andThen(context?.leave ?? Effect.void, () => {
-      const answer = query._tag === "Read"
-        ? counted(query.statement)
-        : query._tag === "Reads"
-        ? transactions.answer(query)
-        : writes.rehearse(query.work)
+      const answer = query._tag === "Read" ? counted(query.statement) : transactions.answer(query)
       // A slow read is answered with a ticket, with which the client fetches the result later.
       // Simulations get no tickets, because these depend on real time and would not repeat.
       return options.isInThread === true ? answer : tickets.run(answer)
@@ -177,17 +175,14 @@ const subscribing =
     }))
   }
 
-const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
-  const isRehearsal = kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse"
-  const isLock = kind === "subscription" && orUndefined(() => subscriptions.decode(request))?._tag === "Lock"
-  return isRehearsal || isLock ? "write" : undefined
-}
+const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) =>
+  kind === "subscription" && orUndefined(() => subscriptions.decode(request))?._tag === "Lock" ? "write" : undefined
 
 const make = Effect.fnUntraced(function*(options: Options) {
   const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = databaseDefaults.statementMsMax } =
     options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-  removeCopy(path)
+  removeConvertedCopy(path)
   const tickets = new SlowQueryTickets()
   let close = Effect.void
   // Finalizers run in reverse, so the background work ends before the files close.

@@ -62,9 +62,10 @@ const openFound = (path: string, pages: PageReplica): ReplicaFile => {
  * Loads the code for logs of statements. A simulation runs this before it starts, because it can't
  * wait for the import's promise later.
  */
-export const loadStatements = Effect.runSync(
-  Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./legacy/StatementReplica.ts"))))
-)
+export const loadLegacy = Effect.runSync(Effect.cached(Effect.uninterruptible(Effect.promise(async () => ({
+  ...await import("./legacy/StatementReplica.ts"),
+  ...await import("./legacy/PageConversion.ts")
+})))))
 
 /**
  * The interval between checkpoints while the WAL is long. One may not be enough, because a
@@ -94,8 +95,6 @@ export class Replica {
   readonly present = Latch.makeUnsafe(false)
   /** Opens when the cluster reaches the feature level at which the log has pages. */
   readonly hasPages = Latch.makeUnsafe(false)
-  /** Opens when the cluster reaches the feature level `firstLevel.packedChanges`. */
-  readonly hasPacking = Latch.makeUnsafe(false)
   readonly node = Deferred.makeUnsafe<NodeAccess>()
   /** See `StateMachine.halted`. */
   readonly halted = Deferred.makeUnsafe<never>()
@@ -114,9 +113,10 @@ export class Replica {
     this.pages = new PageReplica(this.#parts)
     this.current = this.pages
     // Reports 0 while no checkpoint can run, as when a snapshot copies the main file. Otherwise
-    // reads would pause for a checkpoint in vain.
-    const walBytes = (): number => this.current.canCheckpoint ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
-    const checkpoint = Effect.suspend(() => this.current.checkpoint)
+    // reads would pause for a checkpoint in vain. A `StatementReplica` runs its own checkpoints.
+    const canCheckpoint = (): boolean => this.current === this.pages && this.pages.canCheckpoint
+    const walBytes = (): number => canCheckpoint() ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
+    const { checkpoint } = this.pages
     const options = { path, additions, seeding: nowMs && seedingOf(nowMs) }
     const makeHost = isInThread ? inThread : inProcess
     const hasFile = (): boolean => present.isOpen()
@@ -153,7 +153,7 @@ export class Replica {
    */
   readAtOnce(statement: Statement): Outcome | undefined {
     const head = this.current.show()
-    return head && orUndefined(() => this.readers.readAtOnce(statement, head, this.current.isIdle))
+    return head && orUndefined(() => this.readers.readAtOnce(statement, head, this.current === this.pages))
   }
 
   /**
@@ -178,7 +178,7 @@ export class Replica {
   readonly #useStatements: Effect.Effect<StatementReplica> = Effect.gen({ self: this }, function*() {
     const { current } = this
     if (current._tag === "Statements") return current
-    const { StatementReplica } = yield* loadStatements
+    const { StatementReplica } = yield* loadLegacy
     const isOfPages = current.isOpen || current.copy !== undefined
     yield* current.drop
     this.watches.stop()
@@ -195,8 +195,8 @@ export class Replica {
   })
 
   /**
-   * Returns the replica to use at the cluster's feature level. Up to level 3, it switches to a
-   * `StatementReplica`, because servers of that level know only statements.
+   * Returns the replica for the feature level that the log has reached. Up to level 3, it switches
+   * to a `StatementReplica`, because such a log has statements.
    */
   readonly #allowed: Effect.Effect<ReplicaKind> = Effect.suspend((): Effect.Effect<ReplicaKind> =>
     this.hasPages.isOpen() || this.current._tag === "Statements"
@@ -249,7 +249,6 @@ export class Replica {
 
   onLevel(level: number): void {
     if (level >= firstLevel.compressedHistory) this.pages.history.mayCompress = true
-    if (level >= firstLevel.packedChanges) this.hasPacking.openUnsafe()
     if (level >= firstLevel.pages) this.hasPages.openUnsafe()
   }
 

@@ -42,21 +42,13 @@ export interface EarlyCommand {
 export const smallBytesMax = 1 << 20
 
 export interface EarlyWork {
-  /**
-   * Returns the feature level that a command needs for its early work. Returns `undefined` if the
-   * command has no early work, and goes into the log unchanged.
-   */
-  readonly levelFor: (command: Uint8Array) => number | undefined
+  /** Returns false if a command has no early work, and goes into the log unchanged. */
+  readonly isEarly: (command: Uint8Array) => boolean
   /**
    * Returns a placeholder to append instead of a refused command. It is addressed to the same
    * machine, but no version of the machine can read it.
    */
   readonly voided: (command: Uint8Array) => Uint8Array
-  /**
-   * Rewrites the reply that refuses a command because the cluster's feature level is too low for
-   * it. This is for old clients, which would misread the usual reply.
-   */
-  readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
   /**
    * Returns the size of the command's part that goes into the log unchanged (`loggedBytes`), and
    * the size limit for the rest (`bytesMax`).

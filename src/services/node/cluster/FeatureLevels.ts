@@ -242,12 +242,9 @@ export class FeatureLevels {
    * members.
    */
   refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
-    const { levels, nodeHooks: { early } = {} } = this.#machine
+    const { levels } = this.#machine
     if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
-    const earlyLevel = early?.levelFor(command)
-    const refusal = this.refusalOfLevel(state, Math.max(levels.neededFor(command), earlyLevel ?? 0))
-    if (refusal === undefined || refusal === "Soon" || earlyLevel === undefined) return refusal
-    return early?.tooNew?.(command, refusal) ?? refusal
+    return this.refusalOfLevel(state, levels.neededFor(command))
   }
 
   /** Like `refusalOf`, but takes the needed level instead of a command. */

@@ -131,7 +131,7 @@ export const make = (parts: Parts, early: EarlyCommands, admit: Admit) => {
       resume(Exit.fail(new SessionExpired()), at)
       return undefined
     }
-    const isEarly = work?.levelFor(command) !== undefined
+    const isEarly = work?.isEarly(command) === true
     if (isEarly && sequenced && early.join(sequenced, earlyCaller(batch, at, finish), command.length)) return undefined
     let admission: Admission
     try {

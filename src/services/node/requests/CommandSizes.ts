@@ -18,7 +18,7 @@ export const refusalOfSize = (
   work: EarlyWork | undefined
 ): TooLarge | undefined => {
   if (command.length <= Math.min(bytesMax, smallBytesMax)) return undefined
-  const sizes = work?.levelFor(command) === undefined ? undefined : work.sizesOf?.(command)
+  const sizes = work?.isEarly(command) === true ? work.sizesOf?.(command) : undefined
   if (sizes === undefined) return exceeding(command.length, bytesMax)
   return exceeding(sizes.loggedBytes, bytesMax) ?? exceeding(command.length - sizes.loggedBytes, sizes.bytesMax)
 }

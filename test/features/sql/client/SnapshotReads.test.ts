@@ -71,11 +71,11 @@ describe("reads without the lock", { tags: "slow" }, () => {
   )
 
   shopTest(
-    "the writer answers for a leader of level 4",
+    "the writer answers if the leader's readers can't use the file",
     Effect.fn(function*({ cluster: { client } }) {
       const read: typeof client.read = (query, ...others) =>
         queries.decode(NamedRequests.decode(query).request)._tag === "Reads"
-          ? Effect.succeed(Reply.unreadable)
+          ? Effect.succeed(Reply.failure("the disk is full"))
           : client.read(query, ...others)
       const shop = Database.make({ ...client, read }, "shop")
       assert.lengthOf(yield* shop.batch([{ sql }, { sql }]), 2)

@@ -7,7 +7,6 @@ import { distanceMax, RecentBytes } from "../../../../src/features/sql/pages/Rec
 import type { Chosen } from "./copy.ts"
 import { opened } from "./opened.ts"
 import { linesOf, numbers } from "./work.ts"
-import { drawWork, schema } from "./workload.ts"
 
 const below = (max: number) => Math.floor(Math.random() * max)
 
@@ -44,18 +43,6 @@ describe("packed changes", () => {
     expect(changes.map((packed) => recent.unpack(packed).length)).toEqual([0])
   })
 
-  it("give watches the same rows as those of level 4", () => {
-    const copies = [true, false].map((isPacked) => opened(schema, { isPacked }))
-    for (let i = 0; i < 300; i++) {
-      const work = drawWork(below, true)
-      for (const copy of copies) copy.run(work)
-      if (i % 100 === 0) copies[0]?.cut()
-    }
-    const [packed, plain] = copies.map((copy) => linesOf(copy.chunksAfter(0n)[0]))
-    expect(plain?.length).toBeGreaterThan(100)
-    expect(packed).toEqual(plain)
-  })
-
   it.each([
     ["insert into t default values", 1.05],
     [`${numbers(1000)} insert into t (n) select i from n`, 1.05],
@@ -72,8 +59,8 @@ describe("packed changes", () => {
 })
 
 describe("the parts of a transaction", () => {
-  it.each([true, false])("are small if rows are recorded but no page changes (packed: %s)", (isPacked) => {
-    const copy = opened(`${table}; ${numbers(1000)} insert into t (id) select i from n`, { isPacked })
+  it("are small if rows are recorded but no page changes", () => {
+    const copy = opened(`${table}; ${numbers(1000)} insert into t (id) select i from n`)
     const { last } = copy.history
     copy.cut()
     copy.write("update t set n = 2")

@@ -14,7 +14,7 @@ import { applyStep, toStep } from "../../../../src/features/sql/server/replica/R
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { brief, type Given, workOf } from "./work.ts"
 
-export type Chosen = Partial<Pick<Options, "isPacked" | "isRecorded" | "isSeeded" | "isTimed">>
+export type Chosen = Partial<Pick<Options, "isRecorded" | "isSeeded" | "isTimed">>
 
 export class Copy {
   readonly path: string
@@ -81,7 +81,7 @@ export class Copy {
     this.flush()
     Fs.linkSync(this.path, path)
     Fs.writeFileSync(`${path}-wal`, Fs.readFileSync(`${this.path}-wal`).subarray(0, this.file.walBytes))
-    const usual = { bytesMax: Infinity, isRecorded: true, isPacked: true, isSeeded: false, isTimed: false }
+    const usual = { bytesMax: Infinity, isRecorded: true, isSeeded: false, isTimed: false }
     const writer = new Writer({ ...usual, ...this.#chosen, path, size, freePages })
     for (const end of ["", "-wal"]) Fs.rmSync(path + end)
     return writer
@@ -123,11 +123,6 @@ export class Copy {
 
   migrate(sql: string): unknown {
     return brief(this.run(workOf([{ sql, values: [], isScript: true }], { isMigration: true })))
-  }
-
-  /** Runs statements for a client of level 3, and takes them back. */
-  rehearse(...given: ReadonlyArray<Given>): Outcome {
-    return this.run(workOf(given), { isRehearsal: true })
   }
 
   ask(sql: string, values: ReadonlyArray<Value> = []): ReturnType<Reader["read"]> {

@@ -19,7 +19,7 @@ export const workOf = (given: ReadonlyArray<Given>, rest: Partial<Work> = {}): W
 export const brief = (outcome: Outcome): unknown =>
   outcome._tag === "Failed"
     ? `${outcome.reason}: ${outcome.message}`
-    : outcome._tag === "Done" || outcome._tag === "Rehearsed"
+    : outcome._tag === "Done"
     ? outcome.results.at(-1)?.rows
     : outcome._tag
 

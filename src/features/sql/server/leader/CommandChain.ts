@@ -66,7 +66,7 @@ export class CommandChain {
   }
 
   /** Returns the next command, and the function to call when it has its result. */
-  #next(part: Uint8Array, store?: Uint8Array, isForLevel3?: boolean): readonly [Uint8Array, () => void] {
+  #next(part: Uint8Array, store?: Uint8Array): readonly [Uint8Array, () => void] {
     const base = this.#last
     const { serial } = this.#last = this.#newVersion()
     this.#appended = serial
@@ -75,20 +75,15 @@ export class CommandChain {
       if (this.#applied < serial) this.break()
       if (--this.#underWay === 0) this.settled.openUnsafe()
     }
-    return [encodeCommand({ _tag: "Pages", base, serial, part, ...(isForLevel3 && { isForLevel3 }) }, store), onEnd]
+    return [encodeCommand({ _tag: "Pages", base, serial, part }, store), onEnd]
   }
 
   /**
    * Makes the command for the last part of a client's transaction. Returns a function that appends
    * the command, so that the caller can choose when.
    */
-  end(
-    append: EarlyCommand["append"],
-    part: Uint8Array,
-    store: Uint8Array | undefined,
-    isForLevel3: boolean
-  ): () => void {
-    const [command, onEnd] = this.#next(part, store, isForLevel3)
+  end(append: EarlyCommand["append"], part: Uint8Array, store: Uint8Array | undefined): () => void {
+    const [command, onEnd] = this.#next(part, store)
     return () => append(command, onEnd)
   }
 

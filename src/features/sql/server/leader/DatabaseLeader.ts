@@ -18,9 +18,8 @@ import { briefCallMsMax, failuresMax, firstLockHoldMs, lockHoldMs, migrationMsMa
 import { encodeWork, failed, replies, timeLimit, type Version } from "../../model/Messages.ts"
 import { emptyPart, parts } from "../../pages/ChangedPages.ts"
 import { Files } from "../Files.ts"
-import { convert } from "../legacy/PageConversion.ts"
 import type { MigrationGate } from "../migrations/MigrationGate.ts"
-import type { Replica } from "../Replica.ts"
+import { loadLegacy, type Replica } from "../Replica.ts"
 import { again } from "../replica/PageReplica.ts"
 import { precheck } from "../replica/StoreParts.ts"
 import type { SizeLimit } from "../SizeLimit.ts"
@@ -75,8 +74,7 @@ const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyP
  * statement.
  */
 const probe: Task = {
-  work: encodeWork({ statements: [{ sql: "select 1", values: [] }], timeMs: 0, seed: new Uint8Array(16) }),
-  isRehearsal: true
+  work: encodeWork({ statements: [{ sql: "select 1", values: [] }], timeMs: 0, seed: new Uint8Array(16) })
 }
 
 export class DatabaseLeader {
@@ -89,7 +87,6 @@ export class DatabaseLeader {
   readonly room: WriterRoom
   #chain: CommandChain | undefined
   #resigning: Fiber.Fiber<unknown> | undefined
-  #isSeeded: boolean
   /** The error that keeps the writer from opening. */
   problem: string | undefined
 
@@ -101,7 +98,6 @@ export class DatabaseLeader {
     this.#commits = new CommitBatching(now)
     this.events = new LeaderEvents(given)
     this.room = new WriterRoom(given, this.#writer, this.events)
-    this.#isSeeded = isInThread
   }
 
   add(request: Request): void {
@@ -147,13 +143,11 @@ export class DatabaseLeader {
   })
 
   readonly #open = Effect.gen({ self: this }, function*() {
-    const { isInThread, isRecorded, replica: { hasPacking, pages }, usage: { bytesMax } } = this.#parts
+    const { isInThread, isRecorded, replica: { pages }, usage: { bytesMax } } = this.#parts
     const chain = yield* this.#newChain
     const { copy, ledger: { freePages, size, stamp } } = pages
     if (copy === undefined) return chain.break()
-    const isSeeded = this.#isSeeded
-    const isPacked = hasPacking.isOpen()
-    const options = { size, freePages, stamp, bytesMax, isRecorded, isPacked, isSeeded, isTimed: !isInThread }
+    const options = { size, freePages, stamp, bytesMax, isRecorded, isSeeded: isInThread, isTimed: !isInThread }
     // Refuse the waiting requests if the writer takes long to open. Their clients' deadlines don't
     // run while they wait here, so they could otherwise hang forever.
     const impatience = this.#parts.fork(Effect.delay(this.#refuseAll, handOverMs))
@@ -173,7 +167,6 @@ export class DatabaseLeader {
         pages.rebuildIfDeleted()
       })
     )
-    if (isSeeded !== this.#isSeeded || isPacked !== hasPacking.isOpen()) this.#writer.wear()
     if (this.events.state.failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], briefCallMsMax)
     this.events.send({ _tag: "Opened" })
     this.problem = undefined
@@ -182,7 +175,7 @@ export class DatabaseLeader {
   /** Appends the last part of a transaction. The result of that command answers the client. */
   #append(chain: CommandChain, request: Request, part: Uint8Array, store?: Uint8Array): void {
     this.events.send({ _tag: "PassedOn" })
-    const append = chain.end(request.append, part, store, request.old !== undefined)
+    const append = chain.end(request.append, part, store)
     this.#commits.add(append, hasSuccessor(this.events.state))
     // If the commit includes a command for the key-value store, append it at once. Should the store
     // refuse it, the transactions that the writer has run since are lost too, and holding the
@@ -201,7 +194,7 @@ export class DatabaseLeader {
    * decides the result, through the client's session.
    */
   #endUnchanged(chain: CommandChain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
-    const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
+    const canCommit = request.run.holdMs === undefined
     if (canCommit) this.#append(chain, request, withoutPages(reply))
     else this.events.send({ _tag: "Replied", reply: { request, bytes: reply, serial: chain.appended, isCurrent } })
   }
@@ -240,13 +233,12 @@ export class DatabaseLeader {
   )
 
   #toTask(request: Request, isContinued: boolean): Task {
-    const { old, run: { holdMs, isGroup, skip = 0, work }, store } = request
+    const { run: { holdMs, isGroup, skip = 0, work }, store } = request
     const { newVersion, replica } = this.#parts
     // Grant no lock to a client that has stopped waiting. Otherwise each such client would block
     // the queue until its lock expires, and more clients would time out meanwhile.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     // Only these two values of `holdMs` keep the transaction open after a refused statement.
-    // Clients of feature level 4 expect a refusal to end it.
     const outlastsRefusal = holdMs === lockHoldMs || holdMs === firstLockHoldMs
     // If the request has only the end of its transaction, a failed commit may leave the transaction
     // open and needs no log entry. A duplicate of the request can't commit elsewhere, because it
@@ -259,7 +251,6 @@ export class DatabaseLeader {
       ...(isContinued && { skip }),
       ...(holdMs !== undefined &&
         { open: { turn: newVersion(), revision: replica.revision, isHeld, outlastsRefusal } }),
-      ...(old === "Rehearsal" && { isRehearsal: true }),
       ...(store !== undefined && { hasStorePart: true })
     }
   }
@@ -271,14 +262,14 @@ export class DatabaseLeader {
    */
   #conclude(chain: CommandChain, request: Request, { open }: Task, answer: Answer, isLast: boolean): void {
     const { gate, replica } = this.#parts
-    const { old, run: { isLong, revision = Infinity }, store } = request
+    const { run: { isLong, revision = Infinity }, store } = request
     if (answer._tag === "Committed") return this.#append(chain, request, answer.part, store)
     const room = answer._tag === "Unchanged" && answer.lacksRoom === true ? this.room.beforeRetry(request) : undefined
     if (room !== undefined) return this.#retryAfter(room, request)
     const { reply } = answer
     // A deposed leader could show old rows, so it must confirm that it still leads. That is
     // needless if the transaction has already read a revision that this server has too.
-    const isCurrent = old === "Rehearsal" || revision <= replica.revision
+    const isCurrent = revision <= replica.revision
     if (isLong !== true && gate?.concerns(reply) === true) {
       return this.#endAtGate(chain, request, gate, reply, isCurrent)
     }
@@ -404,7 +395,10 @@ export class DatabaseLeader {
       case "AwaitingFile":
         return this.#awaitFile()
       case "Converting":
-        return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
+        return Effect.flatMap(
+          loadLegacy,
+          ({ convert }) => this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
+        )
       case "DiscardingStaged":
         return this.#sendOwn((chain) => chain.send(withoutPages(again)))
       case "Opening":
@@ -434,20 +428,9 @@ export class DatabaseLeader {
     yield* Effect.orDie(this.#perform(work))
   })
 
-  /**
-   * Makes the writer take the time and the seed for random numbers from each request. The writer
-   * must reopen for that. Clients of feature level 3 send a trial run before a write, and expect
-   * both to get the same values.
-   */
-  useSeeds(): void {
-    if (!this.#isSeeded) this.#writer.wear()
-    this.#isSeeded = true
-  }
-
   /** Runs the leader's loop. When it ends, it calls `onEnd` and then refuses the requests left. */
   run(onEnd: () => void): Effect.Effect<never> {
     const { fork, node, replica } = this.#parts
-    if (!replica.hasPacking.isOpen()) fork(Effect.map(replica.hasPacking.await, () => this.#writer.wear()))
     fork(this.events.timer.run)
     fork(this.#commits.timer.run)
     replica.pages.observer = {

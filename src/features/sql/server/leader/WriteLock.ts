@@ -48,8 +48,8 @@ export const free: Free = { _tag: "Free" }
 
 /**
  * The range to which a request's `holdMs` is clamped. That is how long other writes wait for the
- * owner's next statement. The client's `transaction` method and clients of feature level 4 use such
- * short holds. The range doesn't apply to an owner that asks for the full lock (`lockHoldMs`).
+ * owner's next statement. The client's `transaction` method uses such short holds. The range
+ * doesn't apply to an owner that asks for the full lock (`lockHoldMs`).
  */
 const holdMsMin = 500
 const holdMsMax = 5000

@@ -8,8 +8,6 @@ import type { Run } from "../../model/Messages.ts"
 export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwaited"> {
   readonly run: Run
   readonly store?: Uint8Array | undefined
-  /** The kind of request, if a client of feature level 3 has sent it. */
-  readonly old?: "Write" | "Rehearsal"
   /** The request's reply, if it is already decided, so that the writer needn't run the request. */
   reply?: Uint8Array
   /** The number of attempts that have failed because of the writer or the log. */

@@ -1,7 +1,4 @@
-/**
- * Passes the writes of clients to the `DatabaseLeader` of the current term. It also translates the
- * writes of old clients, at feature level 3.
- */
+/** Passes the writes of clients to the `DatabaseLeader` of the current term. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -11,33 +8,13 @@ import { Overloaded } from "../../../../services/errors/RaftErrors.ts"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import { type EarlyCommand, type EarlyWork, together } from "../../../../services/machine/interface/EarlyWork.ts"
 import type { Leader } from "../../../../services/StateMachine.ts"
-import { firstLevel } from "../../../../support/Features.ts"
-import {
-  decodeCommand,
-  encodeWork,
-  replies,
-  type Run,
-  storeCommandOf,
-  transferNotice,
-  type Version,
-  type Work
-} from "../../model/Messages.ts"
+import { decodeCommand, oldClient, storeCommandOf, transferNotice, type Version } from "../../model/Messages.ts"
 import { isUpload } from "../../model/UploadMessages.ts"
-import { forOldClient } from "../legacy/UpgradeRefusal.ts"
-import { noTicket } from "../reads/SlowQueryTickets.ts"
 import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 import { removeUploads, Uploads } from "./Uploads.ts"
 
 /** A command that changes nothing, because no version of Titan can read this first byte. */
 const voided = Uint8Array.of(255)
-
-/**
- * A client of level 3 sends each write with the schema number that it expects (`proof.schema`). It
- * sends this number if the command must change nothing.
- */
-const noSchema = Number.MAX_SAFE_INTEGER
-
-const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
 
 type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
 
@@ -96,52 +73,19 @@ export class Writes implements EarlyWork {
 
   readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)
 
-  readonly levelFor = (command: Uint8Array): number => isUpload(command) ? firstLevel.uploads : firstLevel.pages
+  readonly isEarly = (): boolean => true
 
   readonly voided = (): Uint8Array => voided
-
-  readonly tooNew = (command: Uint8Array, reply: Uint8Array): Uint8Array =>
-    decodeCommand(command)?._tag === "Write" ? forOldClient(reply) : reply
 
   readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
     if (isUpload(bytes)) return this.#lead ? this.#uploads?.run(bytes, answer) : answer(Exit.fail(new Overloaded()))
     const command = decodeCommand(bytes)
-    const store = storeCommandOf(bytes)
     const lead = this.#lead
     if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
+    if (command._tag === "Write") return answer(Exit.succeed(oldClient))
     if (lead === undefined) return answer(Exit.fail(new Overloaded()))
-    if (command._tag === "Run") {
-      if (command.isPolled === true) allowPolling()
-      return lead.add({ run: command, store, answer, append, isAwaited, failures: 0 })
-    }
-    if (command.proof.schema === noSchema) return answer(Exit.succeed(replies.encode({ _tag: "Conflict" })))
-    if (command.work.statements.some(({ seen }) => seen !== undefined)) lead.useSeeds()
-    lead.add({ run: toRun(command.work), store, old: "Write", answer, append, isAwaited, failures: 0 })
-  }
-
-  /**
-   * Runs statements without committing them, and returns their results. A client of level 3 sends
-   * such a query before it proposes a write, and for each step of an open transaction.
-   */
-  rehearse(work: Work): Effect.Effect<Uint8Array> {
-    const { hasPages, node } = this.#parts.replica
-    return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
-      Effect.callback((resume) => {
-        const refusal = hasPages.isOpen() ? undefined : tooNew(firstLevel.pages)
-        if (refusal !== undefined) return resume(Effect.succeed(forOldClient(refusal)))
-        const answer: EarlyCommand["answer"] = (ending) =>
-          resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))
-        if (this.#lead === undefined) return answer(Exit.fail(new Overloaded()))
-        this.#lead.useSeeds()
-        this.#lead.add({
-          run: toRun(work),
-          old: "Rehearsal",
-          answer,
-          append: () => {},
-          isAwaited: () => true,
-          failures: 0
-        })
-      }))
+    if (command.isPolled === true) allowPolling()
+    lead.add({ run: command, store: storeCommandOf(bytes), answer, append, isAwaited, failures: 0 })
   }
 
   whileLeading({ now }: Leader): Effect.Effect<never> {

@@ -5,10 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
+import { closeSync, fstatSync, openSync } from "node:fs"
 import * as Reply from "../../../../services/machine/encoding/Reply.ts"
 import { pageBytes, partPages, PartWriter } from "../../pages/ChangedPages.ts"
-import type { Files } from "../Files.ts"
+import { convertedCopyOf, type Files } from "../Files.ts"
 import type { MakeHost } from "../SqliteProcess.ts"
 
 /** The leader's `CommandChain`, which appends the pages. */
@@ -33,19 +33,12 @@ const adapt = (first: Buffer): number => {
   return first.readUInt32BE(36)
 }
 
-const copyOf = (path: string): string => `${path}-converted`
-
-/** Removes the temporary copy that `convert` leaves behind if the server crashes. */
-export const removeCopy = (path: string): void => {
-  for (const end of ["", "-journal"]) rmSync(copyOf(path) + end, { force: true })
-}
-
 /**
  * Copies the database without Titan's own tables, and appends the pages of that copy to the log as
  * one large transaction.
  */
 export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
-  const name = copyOf(files.path)
+  const name = convertedCopyOf(files.path)
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
   const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))
   yield* Effect.ensuring(host.call("copyTo", [name]), host.stop)

@@ -1,7 +1,7 @@
 /**
- * A server's copy of a database whose log contains SQL statements, as up to feature level 3. Each
- * server runs them in its own *writer*, a SQLite process. The log and the snapshots are the source
- * of truth; keeping the file only saves the time to rebuild it from them.
+ * A server's copy of a database while it replays a stored log of SQL statements, as up to feature
+ * level 3. Each server runs them in its own *writer*, a SQLite process. The log and the snapshots
+ * are the source of truth; keeping the file only saves the time to rebuild it from them.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -49,11 +49,8 @@ export class StatementReplica implements ReplicaKind {
   state: State = { revision: 0, schema: 0, bytes: 0 }
   /** The last command that the node has applied. */
   position = beginning
-  /**
-   * Closed while commands are applied. That can take several calls to the writer, and a checkpoint
-   * must not run between those calls.
-   */
-  readonly #idle = Latch.makeUnsafe(true)
+  /** True while commands are applied, or a snapshot is restored. */
+  #isApplying = false
   readonly #files: Files
   /** The connection that reads the history of changes for watches. It is opened on first use. */
   #connection: Connection | undefined
@@ -74,7 +71,7 @@ export class StatementReplica implements ReplicaKind {
     this.writer = untilFailedSync(
       (isInThread ? inThread : inProcess)(() => ({
         role: "Statements",
-        options: { path, isFrozen: !this.canCheckpoint }
+        options: { path, isFrozen: this.#copying !== undefined }
       })),
       (error) => this.#halt(error)
     )
@@ -91,10 +88,6 @@ export class StatementReplica implements ReplicaKind {
   get problem(): string | undefined {
     const [first] = this.#problems.values()
     return first
-  }
-
-  get canCheckpoint(): boolean {
-    return this.#copying === undefined
   }
 
   show(): Head | undefined {
@@ -197,7 +190,6 @@ export class StatementReplica implements ReplicaKind {
     const copying = this.#copying
     this.#copying = undefined
     this.#parts.present.closeUnsafe()
-    this.#idle.closeUnsafe()
     return Effect.andThen(this.stop, copying === undefined ? Effect.void : Scope.close(copying, Exit.void))
   })
 
@@ -262,11 +254,11 @@ export class StatementReplica implements ReplicaKind {
 
   #alone<E>(replace: Effect.Effect<void, E>): Effect.Effect<void, E> {
     this.#parts.present.closeUnsafe()
-    this.#idle.closeUnsafe()
+    this.#isApplying = true
     return Effect.map(replace, () => {
       this.isOpen = true
       this.#parts.present.openUnsafe()
-      this.#idle.openUnsafe()
+      this.#isApplying = false
     })
   }
 
@@ -288,7 +280,7 @@ export class StatementReplica implements ReplicaKind {
         }
         return progress
       })
-      this.#idle.closeUnsafe()
+      this.#isApplying = true
       const { replies, state } = yield* this.#persist(attempt)
       if (state.doubtfulIndex !== this.state.doubtfulIndex && state.doubtfulIndex !== undefined) {
         const place = { path: this.#files.path, index: state.doubtfulIndex }
@@ -297,22 +289,17 @@ export class StatementReplica implements ReplicaKind {
       const { index, term } = commands.at(-1) ?? this.position
       this.position = { index, term }
       this.state = state
-      this.#idle.openUnsafe()
+      this.#isApplying = false
       return replies
     }
   )
-
-  /** True unless commands or a snapshot are changing the file. */
-  get isIdle(): boolean {
-    return this.#idle.isOpen()
-  }
 
   /**
    * The time for which a leader may be stuck applying commands (`StateMachine.patienceMs`). It
    * allows for a long migration, because another leader would need just as long.
    */
   get patienceMs(): number {
-    return this.#idle.isOpen() || this.#problems.size > 0 ? 0 : 2 * migrationMsMax
+    return this.#isApplying && this.#problems.size === 0 ? 2 * migrationMsMax : 0
   }
 
   #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {
@@ -324,17 +311,12 @@ export class StatementReplica implements ReplicaKind {
     })
   }
 
-  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
-    if (!this.#idle.isOpen()) return Effect.andThen(this.#idle.await, this.checkpoint)
-    return this.canCheckpoint && !this.#isClosed ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
-  })
-
   /**
    * Lets the writer change the main file again after a snapshot. It does nothing during a restore,
    * because a call to the writer would create the file that the restore has removed.
    */
   readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
-    this.#parts.present.isOpen() && this.canCheckpoint && !this.#isClosed
+    this.#parts.present.isOpen() && this.#copying === undefined && !this.#isClosed
       ? Effect.ignore(this.writer.call("thaw", []))
       : Effect.void
   )

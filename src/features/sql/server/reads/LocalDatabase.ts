@@ -12,8 +12,6 @@ export interface LocalDatabase {
    * client may read. With `isExtra`, the limit on the number of such snapshots doesn't apply.
    */
   readonly snapshot: (revision: number, counters?: Counters, isExtra?: boolean) => Effect.Effect<Lent>
-  /** Returns true if the feature level ensures that any leader understands `Work.keepsResults`. */
-  readonly keepsResults: () => boolean
   readonly transactionIdleMs: number
 }
 
@@ -34,7 +32,6 @@ export const make = (
   { gate, hasDiverged, replica, statementMsMax, transactionIdleMs, usage }: Parts
 ): LocalDatabase => ({
   transactionIdleMs,
-  keepsResults: () => replica.hasPacking.isOpen(),
   snapshot: Effect.fnUntraced(function*(revision, counters, isExtra): Effect.fn.Return<Lent> {
     yield* gate?.settled ?? Effect.void
     yield* replica.open

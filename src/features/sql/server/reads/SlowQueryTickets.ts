@@ -72,21 +72,13 @@ export class SlowQueryTickets {
     return replies.encode({ _tag: "Slow", ticket })
   }
 
-  /**
-   * If a query's direct reply would be `noTicket`, issues a ticket whose result is that reply.
-   * Clients of earlier versions understand `noTicket` only as the answer to fetching a ticket.
-   */
-  #first(exit: Exit.Exit<Uint8Array>, fiber: Fiber.Fiber<Uint8Array>): Exit.Exit<Uint8Array> {
-    return Exit.isSuccess(exit) && exit.value === noTicket ? Exit.succeed(this.#issue(fiber)) : exit
-  }
-
   /** Returns the reply of `answer`, or a ticket for it. */
   run(answer: Effect.Effect<Uint8Array>): Effect.Effect<Uint8Array> {
     return Effect.contextWith((context: Context.Context<never>) =>
       Effect.callback((resume) => {
         const fiber = Effect.runForkWith(context)(answer)
         const exit = fiber.pollUnsafe()
-        if (exit !== undefined) return resume(this.#first(exit, fiber))
+        if (exit !== undefined) return resume(exit)
         // Use a real timer instead of Effect's clock. Only statements in other processes get here,
         // and no test clock controls how long they take.
         const timer = setTimeout(() => {
@@ -95,7 +87,7 @@ export class SlowQueryTickets {
         }, promptMs)
         const ignore = fiber.addObserver((ended) => {
           clearTimeout(timer)
-          resume(this.#first(ended, fiber))
+          resume(ended)
         })
         return Effect.sync(() => fiber.interruptUnsafe())
       })

@@ -43,7 +43,7 @@ export interface Observer {
 
 export const again = replies.encode({ _tag: "Again" })
 
-/** The reply that makes a client of feature level 3 send its write again. */
+/** Replaces `again` for a command with `isForLevel3`, which logs of earlier releases have. */
 const conflict = replies.encode({ _tag: "Conflict" })
 
 const received = Reply.success(new Uint8Array())
@@ -59,7 +59,6 @@ const unpackedBytesMax = 512 << 20
 
 export class PageReplica implements ReplicaKind {
   readonly _tag = "Pages"
-  readonly isIdle = true
   readonly patienceMs = 0
   readonly #parts: Parts
   readonly #files: Files
@@ -103,6 +102,7 @@ export class PageReplica implements ReplicaKind {
     return this.rebuildCause ?? this.copy?.file.problem
   }
 
+  /** False without a file, and while a snapshot copies it. */
   get canCheckpoint(): boolean {
     return this.copy?.isHeld === false
   }

@@ -34,10 +34,6 @@ export interface ReplicaKind {
   readonly problem: string | undefined
   /** True after `open` or `restore`. */
   readonly isOpen: boolean
-  /** False while another connection is changing the file. */
-  readonly isIdle: boolean
-  /** False without a file, and while a snapshot copies it. */
-  readonly canCheckpoint: boolean
   /** See `StateMachine.patienceMs`. */
   readonly patienceMs: number
   /** Opens the file when there is no snapshot to restore. The node then applies the whole log. */
@@ -45,7 +41,6 @@ export interface ReplicaKind {
   apply(commands: ReadonlyArray<Committed>, store?: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>>
   /** Lets readers see all applied commands. Returns `undefined` if that is not possible at once. */
   show(): Head | undefined
-  readonly checkpoint: Effect.Effect<void>
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
    * Releases the file after `snapshot`, in case the caller never runs the returned stream.

@@ -251,3 +251,24 @@ describe("pages from a client", () => {
     { ...single, observe }
   )
 })
+
+describe("a client of 0.2.0", () => {
+  shopTest(
+    "is told to upgrade when it sends a write, a trial run, or a step of an import by rows",
+    Effect.fn(function*({ cluster: { client }, items }) {
+      const work = { timeMs: 0, seed: new Uint8Array(16), statements: [{ sql: tea, values: [] }] }
+      const step = Messages.encodeWork({ ...work, isMigration: true, isUnchecked: true })
+      const all = yield* Effect.all([
+        client.propose(named({ _tag: "Write", work, proof: { schema: 0, sqlite: 0 } })),
+        client.read(NamedRequests.encode("sql.shop", Messages.queries.encode({ _tag: "Rehearse", work }))),
+        client.propose(named({ _tag: "Run", work: step, skip }))
+      ])
+      for (const outcome of all.map(Messages.replies.decode)) {
+        assert(outcome._tag === "Failed")
+        assert.include(outcome.message, "upgrade it to Titan 0.7.0 or later")
+      }
+      assert.isEmpty(yield* items)
+    }),
+    single
+  )
+})

@@ -5,11 +5,8 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as Database from "../../../../../src/features/sql/Database.ts"
 import { lockHoldMs } from "../../../../../src/features/sql/model/Limits.ts"
-import { decodeCommand } from "../../../../../src/features/sql/model/Messages.ts"
 import { deadlineOf, type Held } from "../../../../../src/features/sql/server/leader/WriteLock.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
-import * as NamedRequests from "../../../../../src/services/machine/encoding/NamedRequests.ts"
-import * as Reply from "../../../../../src/services/machine/encoding/Reply.ts"
 import * as RaftClient from "../../../../../src/services/RaftClient.ts"
 import { elsewhere, order, type Shop, shopTest, timeOf } from "../../shopCluster.ts"
 
@@ -213,12 +210,8 @@ describe("a function that holds the lock", () => {
   }
 
   shopTest(
-    "doesn't wait for the previous commit, unless the leader has level 4",
+    "doesn't wait for the previous commit",
     Effect.fn(function*(given) {
-      const old = through(given, (send, _, command) => {
-        const isNew = "isTentative" in (decodeCommand(NamedRequests.decode(command).request) ?? {})
-        return isNew ? Effect.succeed(Reply.unreadable) : send
-      })
       const compete = (shop: Database.Database) => {
         const next = shop.transaction((tx) => Effect.flatMap(count(tx), (rows) => tx.run(order, [rows])))
         return timeOf(Effect.replicateEffect(next, 16, { concurrency: "unbounded" }))
@@ -226,8 +219,7 @@ describe("a function that holds the lock", () => {
       yield* save(given.shop, "first", 0)
       for (const disk of given.cluster.disks.values()) disk.syncDelayMs = 100
       assert.isBelow(yield* compete(given.shop), 700)
-      assert.isAtLeast(yield* compete(old), 1500)
-      assert.strictEqual(new Set(yield* given.items).size, 33)
+      assert.strictEqual(new Set(yield* given.items).size, 17)
     }),
     single
   )

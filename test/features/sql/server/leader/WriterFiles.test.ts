@@ -57,7 +57,6 @@ const prepared = Effect.gen(function*() {
     stamp,
     bytesMax: 1e9,
     isRecorded: false,
-    isPacked: true,
     isSeeded: false,
     isTimed: true
   }

@@ -1,7 +1,6 @@
 /** Tests a server whose log has statements, without a cluster: restarts, snapshots and faults. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
@@ -304,9 +303,7 @@ describe("a failed sync", () => {
 
   const occasions: Readonly<Record<string, (replica: Replica) => Effect.Effect<unknown>>> = {
     "a long write-ahead log": (replica) => replica.apply([large(4)]),
-    "a snapshot": (replica) => replica.snapshot,
-    "slow reads": (replica) =>
-      oldOf(replica).writer.call("checkpoint", []).pipe(Effect.ignore, Effect.andThen(Deferred.await(replica.halted)))
+    "a snapshot": (replica) => replica.snapshot
   }
 
   it.effect.each(Object.entries(occasions))(

@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as SlowQueries from "../../../../../src/features/sql/client/SlowQueries.ts"
 import { type Outcome, type Query, replies } from "../../../../../src/features/sql/model/Messages.ts"
-import { noTicket, SlowQueryTickets } from "../../../../../src/features/sql/server/reads/SlowQueryTickets.ts"
+import { SlowQueryTickets } from "../../../../../src/features/sql/server/reads/SlowQueryTickets.ts"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }))
 afterEach(() => void vi.useRealTimers())
@@ -54,16 +54,6 @@ describe("a slow statement", () => {
       yield* Effect.all([pass(200), Effect.sync(() => server.close()), pass(200), finish, pass(200)])
       assert.deepEqual(yield* Fiber.join(client), done)
       assert.strictEqual(counts.begun, 2)
-    }))
-
-  it.effect("gets a ticket even if it is lost at once, because earlier clients need one", () =>
-    Effect.gen(function*() {
-      const server = new SlowQueryTickets()
-      for (const before of [Effect.void, Effect.promise(() => Promise.resolve())]) {
-        const first = replies.decode(yield* server.run(Effect.as(before, noTicket)))
-        assert(first._tag === "Slow")
-        assert.strictEqual(yield* server.fetch(first.ticket), noTicket)
-      }
     }))
 
   it.effect("begins again if five servers in turn lose it at once", () =>
