@@ -13,7 +13,7 @@ import { blame, definitionsOf, hasTable, probeOf, problemOf } from "../../featur
 import { openWith } from "../../features/sql/engine/UserFunctions.ts"
 import { ignoreSchemaErrors } from "../../features/sql/model/Sqlite.ts"
 import { codeOf, keywordOf } from "../../features/sql/model/SqlText.ts"
-import { controlOf, type Piece } from "../../features/sql/model/StatementSplitter.ts"
+import { commentProblem, controlOf, type Piece } from "../../features/sql/model/StatementSplitter.ts"
 import { messageOf } from "../../support/Properties.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as DumpText from "./DumpText.ts"
@@ -116,6 +116,8 @@ class Loader {
     const control = keyword === "insert" ? undefined : controlOf(codeOf(sql))
     if (control === "rollback") throw new Error("the dump is rolled back, as sqlite3 does for a damaged file")
     if (sql.includes("\0")) throw new Error("the statement contains the character U+0000")
+    const problem = commentProblem(sql)
+    if (problem !== undefined) throw new Error(problem)
     if (control !== undefined) return void (this.begunAt = control === "begin" ? line : undefined)
     const isTuning = keyword === "vacuum" ||
       (keyword === "pragma" && !/\b(?:writable_schema|user_version|application_id)\b/i.test(sql))

@@ -46,6 +46,10 @@ export const parse = (
   const statements: Array<StatementSplitter.Piece> = []
   let begun: StatementSplitter.Piece | undefined
   for (const piece of StatementSplitter.split(text)) {
+    const problem = StatementSplitter.commentProblem(piece.sql)
+    if (problem !== undefined) {
+      return Effect.fail(usageError(`${name}, line ${piece.line}: ${problem}; nothing was run`))
+    }
     const control = StatementSplitter.controlOf(codeOf(piece.sql))
     if (control === "rollback" || piece.sql.startsWith(".")) {
       const what = control ?? "a command with a dot"

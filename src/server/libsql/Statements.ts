@@ -6,7 +6,13 @@ import { Buffer } from "node:buffer"
 import { orUndefined, type Statement } from "../../features/sql/model/Messages.ts"
 import { DatabaseSync } from "../../features/sql/model/Sqlite.ts"
 import { codeOf, fromStatement, keywordOf, parameter } from "../../features/sql/model/SqlText.ts"
-import { controlOf, savepointOf, type SavepointStatement, wordsOf } from "../../features/sql/model/StatementSplitter.ts"
+import {
+  commentProblem,
+  controlOf,
+  savepointOf,
+  type SavepointStatement,
+  wordsOf
+} from "../../features/sql/model/StatementSplitter.ts"
 import type { Value } from "../../features/sql/model/Values.ts"
 import { type LibsqlError, problem } from "./Errors.ts"
 import type * as Requests from "./Requests.ts"
@@ -75,6 +81,8 @@ const toValue = (given: Requests.Value): Value => {
 }
 
 export const bind = (sql: string, { args, named_args, want_rows }: Requests.Stmt): Bound | LibsqlError => {
+  const refusal = commentProblem(sql)
+  if (refusal !== undefined) return problem("SQLITE_ERROR", refusal)
   const parameters = parametersOf(sql)
   if ((args?.length ?? 0) > parameters.length) {
     return problem("SQLITE_RANGE", `the statement needs ${parameters.length} values, and got ${args?.length}`)

@@ -30,6 +30,23 @@ describe("titan sql", () => {
       assert.strictEqual(cut.stdout, "v\na\ufffd")
     }), { tags: "slow" })
 
+  it.live(
+    "refuses a script or dump in which a comment hides the lines after a carriage return",
+    () =>
+      Effect.gen(function*() {
+        const { path, sql } = yield* start
+        writeFileSync(
+          path("a.sql"),
+          "pragma foreign_keys = off;\rcreate table t (v);\r-- rows\rinsert into t values (1);"
+        )
+        for (const flag of ["--file", "--import"]) {
+          assert.include((yield* sql(flag, path("a.sql"))).stderr, "line 1: a -- comment has a carriage return")
+        }
+        assert.include((yield* sql("select * from t")).stderr, "no such table")
+      }),
+    { tags: "slow" }
+  )
+
   it.live("runs all statements of a file or none", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start

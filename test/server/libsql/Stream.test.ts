@@ -33,6 +33,15 @@ describe("the requests of a stream", { tags: "slow" }, () => {
     assert.isTrue((await fetch(`${stream.url}/${version}`)).ok)
   })
 
+  it("a statement is refused if a comment hides its end after a carriage return", async () => {
+    const stream = open()
+    await stream.send(execute(insert(1)))
+    for (const request of [execute, sequence]) {
+      assert.strictEqual(codeOf(await stream.send(request("delete from t -- old\rwhere v = 2"))), "SQLITE_ERROR")
+    }
+    assert.strictEqual(await stored(), "1")
+  })
+
   it("a statement without want_rows runs, and returns only its columns", async () => {
     const result = resultOf(await open().send(execute(`${insert(1)} returning v`, { want_rows: false })))
     assert.deepInclude(result, { cols: [{ name: "v", decltype: null }], rows: [], affected_row_count: 1 })

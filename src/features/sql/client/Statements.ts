@@ -6,6 +6,7 @@ import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as Messages from "../model/Messages.ts"
 import { toRow } from "../model/Rows.ts"
 import { type Placeholders, placeholdersOf } from "../model/SqlText.ts"
+import { commentProblem } from "../model/StatementSplitter.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
@@ -66,6 +67,8 @@ export const toStatement = (sql: string, given: Values = []): Messages.Statement
   }
   // Refuse a zero byte, because SQLite would silently ignore the text after it.
   if (sql.includes("\0")) return "the statement contains the character U+0000; pass such text as a value"
+  const problem = commentProblem(sql)
+  if (problem !== undefined) return problem
   const { count, names } = placeholders.get(sql) ?? placeholders.set(sql, placeholdersOf(sql))
   if (Array.isArray(given)) {
     if (names.length > 0) return `the statement has the parameter ${names[0]}; write ? instead, or pass an object`

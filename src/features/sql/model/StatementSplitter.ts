@@ -23,6 +23,22 @@ const delimiters = new RegExp(`${quotedOrComment}|;`, "g")
 
 const isOpenComment = (token: string): boolean => token.startsWith("/*") && !token.slice(2).endsWith("*/")
 
+/** A carriage return that is followed by more text on its line. */
+const loneReturn = /\r[^\S\r\n]*\S/
+
+const hidesText = (token: string): boolean => token.startsWith("--") && loneReturn.test(token)
+
+/**
+ * Returns the reason to refuse a text that has a lone carriage return within a `--` comment. Editors
+ * show a new line there, but SQLite ignores everything up to the next line feed.
+ */
+export const commentProblem = (text: string): string | undefined => {
+  if (!loneReturn.test(text)) return undefined
+  if (text.match(delimiters)?.some(hidesText) !== true) return undefined
+  return "a -- comment has a carriage return without a line feed, so SQLite would ignore the text after it; "
+    + "end the lines with LF or CRLF"
+}
+
 const trigger = /^(?:explain (?:query plan )?)?create (?:temp |temporary )?trigger /i
 
 /** The most words that the pattern `trigger` needs: `explain query plan create temp trigger`. */
@@ -51,7 +67,8 @@ export function* piecesOf(text: string): Generator<Piece> {
     if (found === null) break
     const { 0: token, index } = found
     at = index + token.length
-    if (token.startsWith("--") || (token.startsWith("/*") && !isOpenComment(token))) continue
+    // Keep a comment that hides text in a piece, so that `commentProblem` finds it there.
+    if ((token.startsWith("--") && !hidesText(token)) || (token.startsWith("/*") && !isOpenComment(token))) continue
     if (words === 0) from = index
     // A trigger's body contains semicolons, so only `; end ;` ends a `create trigger`.
     if (token === ";" && (!trigger.test(head) || (beforeLast === ";" && last.toLowerCase() === "end"))) {

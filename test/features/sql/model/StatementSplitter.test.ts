@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { controlOf, split } from "../../../../src/features/sql/model/StatementSplitter.ts"
+import { commentProblem, controlOf, split } from "../../../../src/features/sql/model/StatementSplitter.ts"
 
 const texts = (text: string): ReadonlyArray<string> => split(text).map(({ sql }) => sql)
 
@@ -29,6 +29,16 @@ describe("a script", () => {
   it.each(["select 1", "select ';", "/* a;", "create trigger t after insert on a begin select 1;"])(
     "has not ended after %s",
     (sql) => assert.deepStrictEqual(split(sql), [{ sql, line: 1, isEnded: false }])
+  )
+
+  it.each(["-- a\rb", "a; -- b\r c;\nd", "commit -- a\rb", "select 1, 2, 3, 4 -- a\r\r, 5;"])(
+    "has a refused statement if a comment hides text after a carriage return: %j",
+    (text) => assert.lengthOf(texts(text).filter(commentProblem), 1)
+  )
+
+  it.each(["a;\rb;\r", "-- a\r\r\nb", "a -- b\r ", "select '-- a\rb'", "/* -- a\rb */ c"])(
+    "may have a carriage return that hides nothing: %j",
+    (text) => assert.isUndefined(commentProblem(text))
   )
 
   it("tells the end of a transaction from the return to a savepoint", () => {

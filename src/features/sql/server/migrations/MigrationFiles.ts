@@ -22,12 +22,12 @@ const wayBack = /^--\s*(?:migrate:down|\+goose down|\+migrate down)\b/im
  * Returns a checksum that ignores the changes that Git and editors make by themselves: the kind of
  * line endings, and white space at both ends of the file.
  */
-const checksumOf = (script: string): string =>
-  createHash("sha256").update(script.replaceAll("\r\n", "\n").trim()).digest("hex").slice(0, 16)
+const checksumOf = (script: string, lineEnd: string): string =>
+  createHash("sha256").update(script.replaceAll(lineEnd, "\n").trim()).digest("hex").slice(0, 16)
 
-const toMigration = (name: string, source: string, text: string): Migration => {
+const toMigration = (name: string, source: string, text: string, lineEnd = "\r\n"): Migration => {
   const [script = ""] = text.replace(/^\ufeff/, "").split(wayBack)
-  return { name: name.replace(/\.sql$/i, ""), source, script, checksum: checksumOf(script) }
+  return { name: name.replace(/\.sql$/i, ""), source, script, checksum: checksumOf(script, lineEnd) }
 }
 
 /** Pads numbers, so that 2 sorts before 10. `localeCompare` could differ between servers. */
@@ -36,12 +36,10 @@ const sortKey = (name: string): string => `${name.replaceAll(/\d+/g, (digits) =>
 /** Returns true if the migration with the name `first` runs before the other. */
 export const isBefore = (first: string, second: string): boolean => sortKey(first) < sortKey(second)
 
-const readText = (path: string): string => {
+const fromFile = (name: string, path: string): Migration => {
   const text = TextFile.decode(readFileSync(path))
   if (text === undefined) throw new Error(`${path}: ${TextFile.notUtf8}`)
-  // Convert a file whose lines end with only a carriage return. SQLite ends a `--` comment only at
-  // a line feed, so it would ignore all the text after the first comment.
-  return text.includes("\n") ? text : text.replaceAll("\r", "\n")
+  return toMigration(name, path, text, text.includes("\n") ? "\r\n" : "\r")
 }
 
 /** Returns the file of an entry of the directory, if the entry is a migration. */
@@ -58,7 +56,7 @@ const fromDirectory = (directory: string): ReadonlyArray<Migration> => {
   }
   return readdirSync(directory).flatMap((name) => {
     const file = name.startsWith(".") ? undefined : fileOf(join(directory, name))
-    return file === undefined ? [] : [toMigration(name, file, readText(file))]
+    return file === undefined ? [] : [fromFile(name, file)]
   })
 }
 

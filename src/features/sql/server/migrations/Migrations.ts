@@ -10,6 +10,7 @@ import * as Backoff from "../../../../services/time/Backoff.ts"
 import { detailOf, type SqlFailure } from "../../client/DatabaseError.ts"
 import type { Database } from "../../client/Service.ts"
 import { fromStatement } from "../../model/SqlText.ts"
+import { commentProblem } from "../../model/StatementSplitter.ts"
 import { isBefore, type Migration } from "./MigrationFiles.ts"
 
 /** A failure that no retry can fix. The message names the file, and says what to do. */
@@ -130,7 +131,7 @@ const applyOne = (parts: Parts, { checksum, name, script, source }: Migration, a
   )
 }
 
-const isEmpty = ({ script }: Migration): boolean => fromStatement(script) === ""
+const isEmpty = ({ script }: Migration): boolean => fromStatement(script) === "" && commentProblem(script) === undefined
 
 /** Succeeds when this server's copy has all migrations. Waits for as long as the cluster needs. */
 export const apply = Effect.fnUntraced(function*(parts: Parts, given: ReadonlyArray<Migration>) {

@@ -18,10 +18,15 @@ const withFiles = (files: Readonly<Record<string, string | Uint8Array>>) =>
   })
 
 describe("the migrations of a directory", () => {
-  it.live("end a comment at a carriage return if they have no other line breaks", () =>
+  it.live("keep lone carriage returns, and the checksums that databases have stored for them", () =>
     Effect.gen(function*() {
-      const root = yield* withFiles({ "1.sql": "a;\r-- b\rc;", "2.sql": "select '\r';\n" })
-      assert.deepStrictEqual(read(root).map(({ script }) => script), ["a;\n-- b\nc;", "select '\r';\n"])
+      const text = "a;\r-- b\rc;"
+      const root = yield* withFiles({ "1.sql": text, "2.sql": "select '\r';\n" })
+      assert.deepStrictEqual([...read(root), ...read({ text })].map(({ checksum, script }) => [script, checksum]), [
+        [text, "3152d9c0a7d9ff50"],
+        ["select '\r';\n", "90a09541e2a19a4a"],
+        [text, "1da5a7478ee7bbd7"]
+      ])
     }))
 
   it.live("are its files and folders in the order of their numbers, without the ways back", () =>

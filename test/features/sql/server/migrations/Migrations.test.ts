@@ -90,6 +90,12 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
     { tags: "long/faults" }
   )
 
+  it.live("refuse one whose first comment hides all statements after a carriage return", () =>
+    withServers(1, async ({ start }) => {
+      await using titan = await start("n1", { ...first, 2: `-- the second step\r${step("two")}` })
+      assert.match((await failure(stepsOf(titan))).message, /migration 2 has failed.*: a -- comment has a carriage/)
+    }))
+
   it.live("stop at one that fails, which changes nothing and can be corrected", () =>
     withServers(1, async ({ lines, start }) => {
       {
