@@ -87,8 +87,7 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
   /**
    * The program's token, which is required if `tokens` is set and the cluster has more than one
    * server. While this server is a voter, the program that embeds it has all rights. The program
-   * has only the rights of this token while the server joins or is a learner, or while the leader
-   * runs Titan 0.6 or older.
+   * has only the rights of this token while the server joins or is a learner.
    */
   readonly token?: string | Redacted.Redacted | undefined
   /** The path of a file with the program's token. Give either this or `token`. */

@@ -105,11 +105,7 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    * `previous`. Programs don't use it.
    */
   readonly "~versions": {
-    /**
-     * Lets TypeScript infer the type of this version's commands. At run time, Titan reads this
-     * field only in a definition made by Titan 0.5, which has its schemas here. Newer definitions
-     * have them in `options` below.
-     */
+    /** Lets TypeScript infer the type of this version's commands. It is empty at run time. */
     readonly chain: Previous<Request<C>>
     readonly options: UntypedOptions
     readonly conversions: object | undefined
@@ -292,8 +288,8 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
   const { previous } = options
   const own = Contracts.make(schemas) as Contracts.Contract
   if (previous === undefined) return [own]
-  const before = previous["~versions"]
-  const earlier = before?.options === undefined ? chainOf(before?.chain ?? previous) : versionsOf(before.options)
+  const before = previous["~versions"]?.options
+  const earlier = before === undefined ? chainOf(previous) : versionsOf(before)
   return [...earlier, Contracts.following(Arr.lastNonEmpty(earlier), own, conversionsOf(options))]
 }
 

@@ -60,8 +60,8 @@ export interface JobStatus {
    */
   readonly due: Date | undefined
   /**
-   * The option `label` of each program that has the job. `undefined` if the job was last written by
-   * Titan 0.1.0, whose programs don't register themselves.
+   * The option `label` of each program that has the job. `undefined` if the job has a record in
+   * the first format, which lists no programs.
    */
   readonly programs: ReadonlyArray<string> | undefined
 }

@@ -56,7 +56,7 @@ export interface StateHashing {
    */
   readonly capture: Effect.Effect<Stream.Stream<Uint8Array>>
   /**
-   * Like `capture`, but with sorted keys. Restoring a snapshot of an earlier Titan release can
+   * Like `capture`, but with sorted keys. Restoring a snapshot in an old encoding can
    * change the order of keys, so healthy servers may differ in that order.
    *
    * @internal
