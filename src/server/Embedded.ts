@@ -66,8 +66,7 @@ const namesOthers = ({ begins, urls }: Cluster): boolean => begins._tag === "Joi
 
 /**
  * Fails if the program has no token, although the cluster requires tokens and has more than one
- * server. The program needs a token to call the leader while this server is not a voter, or while
- * the leader runs an earlier version of Titan.
+ * server. The program needs a token to call the leader while this server is not a voter.
  */
 const checkToken = ({ cluster, values: { tokens } }: Startup.Checked, token: Settings["token"]) =>
   tokens !== undefined && token === undefined && namesOthers(cluster)

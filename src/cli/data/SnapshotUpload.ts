@@ -29,7 +29,6 @@ const ask = (url: string, { tls, token }: Security, timeoutMs: number) =>
     const response = yield* client.execute(
       token === undefined ? request : HttpClientRequest.bearerToken(request, token)
     )
-    if (response.status === 404) return yield* lasting("it has no such route, which needs Titan 0.4.0 or later")
     if (response.status !== 200) return yield* readRefusal(response)
     const answer: unknown = yield* response.json
     if (!Schema.is(UploadedSnapshot)(answer)) return yield* lasting("it does not answer like a Titan server")

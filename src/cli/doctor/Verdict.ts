@@ -183,8 +183,7 @@ const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
  * `here` is the version of this program.
  *
  * Clocks are compared twice: by the servers themselves, and by this machine, whose result is
- * `measured`. The worse result is shown. Servers of earlier versions don't compare clocks, so only
- * `measured` covers them.
+ * `measured`. The worse result is shown.
  */
 export const cluster = (survey: Survey, here: string, measured: Finding): ReadonlyArray<Finding> => {
   const statuses = ClusterHealth.answeredStatuses(survey)

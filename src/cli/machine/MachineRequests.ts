@@ -116,12 +116,6 @@ const describeMsMax = 2000
 export const get = Effect.fnUntraced(function*<A>(server: Server, path: string, schema: Schema.Codec<A>) {
   const timeoutMs = Math.min(server.timeoutMs, describeMsMax)
   const answer = yield* Effect.mapError(send({ ...server, timeoutMs }, path), toAttempt)
-  if (answer.status === 404 && path === machinesPath) {
-    return yield* new FailedAttempt({
-      reason: "it has no such route, which needs Titan 0.6.0 or later",
-      isPassing: false
-    })
-  }
   if (answer.status !== 200) return yield* refusalOf(answer)
   if (Schema.is(schema)(answer.json)) return answer.json
   return yield* new FailedAttempt({ reason: "it does not answer like a Titan server", isPassing: false })

@@ -9,7 +9,7 @@ import * as Access from "../../features/sql/client/Access.ts"
 import * as Database from "../../features/sql/Database.ts"
 import { exportHeads } from "../../features/sql/model/Messages.ts"
 import * as BackupTarget from "../../layers/storage/backups/BackupTarget.ts"
-import { interruptionIn } from "../../services/errors/ReleasedTexts.ts"
+import { interruptionOf } from "../../services/errors/ReleasedTexts.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import { messageOf } from "../../support/Properties.ts"
 import * as Client from "../Client.ts"
@@ -74,7 +74,7 @@ const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
   const { message, ...others } = Client.toReadFailure(error)
   // The export arrives through a subscription. If that is interrupted, the error has advice for
   // programmers, so replace it with advice for users of this command.
-  const problem = interruptionIn(message)
+  const problem = interruptionOf({ ...error, message })
   const cause = problem === undefined ? message : `${problem}; run the command again`
   return new CommandFailed({ ...others, message: `${file} was not written: ${cause}` })
 }

@@ -9,8 +9,8 @@ export const clientPath = "/rpc"
 
 /**
  * Clients connect here to be forwarded to the member whose URL is in the header `memberHeader`. The
- * path differs from `clientPath`, so that an earlier server, which can't forward, refuses the
- * connection instead of answering in that member's place.
+ * path differs from `clientPath`, so that no server answers in that member's place if a proxy
+ * removes the header.
  */
 export const memberPath = "/rpc/member"
 
@@ -23,6 +23,12 @@ export const memberHeader = "titan-member"
 export const passPath = "/rpc/pass"
 
 export const passHeader = "titan-pass"
+
+/**
+ * Names the sender's release of Titan, in a client's request for an upgrade and in the server's
+ * answer. Titan 0.7.0 and earlier releases don't send it, so servers accept clients without it.
+ */
+export const releaseHeader = "titan-release"
 
 export const all: ReadonlySet<string> = new Set([peerPath, clientPath, memberPath])
 

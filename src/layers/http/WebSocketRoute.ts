@@ -84,11 +84,12 @@ const gathering = (stream: Duplex): () => void => {
  * Returns a copy of an upgrade request whose socket has back-pressure: while too much waits to be
  * sent, the socket reads nothing and its writes wait. Writes from the same turn of the event loop
  * are sent together. The copy has no headers, because RPC would copy them for every call, and no
- * handler reads them.
+ * handler reads them. `headers` go into the answer that accepts the upgrade.
  */
 const withBackPressure = (
   request: HttpServerRequest.HttpServerRequest,
-  adapt: (socket: Socket.Socket, stream: Stream) => Socket.Socket
+  adapt: (socket: Socket.Socket, stream: Stream) => Socket.Socket,
+  headers: Headers.Input | undefined
 ): HttpServerRequest.HttpServerRequest => {
   const { socket: stream } = NodeHttpServerRequest.toIncomingMessage(request)
   // Turn off Node's warning about more than ten listeners. Each write that waits for the client
@@ -98,7 +99,7 @@ const withBackPressure = (
   const room = Effect.suspend(() => isFull(stream) ? drained(stream) : Effect.void)
   const gathered = <E>(written: Effect.Effect<void, E>): Effect.Effect<void, E> =>
     Effect.andThen(Effect.andThen(Effect.sync(gather), written), room)
-  const upgrade = Effect.map(request.upgrade, ({ reader, writer }) =>
+  const upgrade = Effect.map(request.upgradeWith({ headers }), ({ reader, writer }) =>
     adapt(
       Socket.make({
         writer: Effect.map(writer, ({ write, writeAll }) => ({
@@ -237,6 +238,8 @@ const introduce = <C>({ inside }: AccessControl<C>, clientId: number): Effect.Ef
  */
 interface Carrier<C> {
   readonly protocol: string
+  /** The headers of the answer that accepts the upgrade. */
+  readonly headers: Headers.Input
   readonly rpcs: (socket: Socket.Socket, stream: Stream, caller: C | undefined) => Socket.Socket
 }
 
@@ -312,7 +315,8 @@ const routed = <C, E, R>(
           Effect.updateService(serveRpc, HttpServerRequest.HttpServerRequest, (request) =>
             withBackPressure(
               request,
-              (socket, stream) => carried?.rpcs(socket, stream, caller) ?? socket
+              (socket, stream) => carried?.rpcs(socket, stream, caller) ?? socket,
+              carried?.headers
             ))
         )
     const forwardedOr = <R2>(here: () => Effect.Effect<HttpServerResponse.HttpServerResponse, E, R2>) =>

@@ -11,21 +11,18 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import * as Stream from "effect/Stream"
 import type { IncomingMessage } from "node:http"
 import * as MemberRequests from "../../layers/http/MemberRequests.ts"
 import * as NodeStream from "../../layers/http/platform/NodeStream.ts"
 import * as RequestBody from "../../layers/http/RequestBody.ts"
 import type * as Tokens from "../../layers/http/Tokens.ts"
 import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
-import { isUnknownRoute } from "../../services/errors/ReleasedTexts.ts"
 import * as NodeOptions from "../../services/node/NodeOptions.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "./AccessControl.ts"
 import * as Errors from "./Errors.ts"
 import { sqlBodyBytesMax } from "./Limits.ts"
-import { failureHeader } from "./MachinesApi.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "./Responses.ts"
 
 interface Options {
@@ -108,32 +105,6 @@ const toAnswer = ({ method }: Request, response: IncomingMessage): Answer => {
   }
   return HttpServerResponse.stream(NodeStream.fromReadable({ evaluate: () => response }), options)
 }
-
-/**
- * Converts the leader's 404 for a route of machines. If the leader lacks that route, its own
- * message would send the caller looking for a mistake in the path.
- */
-const toNotFound = Effect.fnUntraced(function*(request: Request, leader: string, response: IncomingMessage) {
-  const body = yield* NodeStream.fromReadable({ evaluate: () => response }).pipe(
-    Stream.decodeText(),
-    Stream.mkString,
-    Effect.orDie
-  )
-  if (!isUnknownRoute(body)) {
-    return HttpServerResponse.text(body, { status: 404, headers: pick(response.headers, isKept) })
-  }
-  return yield* ErrorResponse.respond({
-    _tag: "NotFound",
-    message: `the leader ${leader} has no routes for machines, which need Titan 0.6.0 or later; `
-      + `upgrade ${leader}, or make an upgraded server the leader with titan transfer-leader`,
-    outcome: ErrorResponse.refusedOutcome(request)
-  })
-})
-
-/** Returns true if a call of a procedure got a 404 that is not the procedure's own error. */
-const missesProcedure = ({ method, url }: Request, { headers, statusCode }: IncomingMessage): boolean =>
-  statusCode === 404 && headers[failureHeader] === undefined &&
-  method === "POST" && /^\/v1\/machines\/[^/?]+\/[^/?]+(?:\?|$)/.test(url)
 
 type Place = { readonly _tag: "Here" } | { readonly _tag: "Leader"; readonly id: string; readonly url: string }
 
@@ -226,9 +197,6 @@ const answerAtLeader = <E, R>(
         const sent = yield* Effect.result(
           Effect.raceFirst(options.members.sendKept(message), replaced(options, place.id))
         )
-        if (sent._tag === "Success" && missesProcedure(request, sent.success)) {
-          return yield* toNotFound(request, place.id, sent.success)
-        }
         if (sent._tag === "Success" && sent.success.statusCode !== 307) return toAnswer(request, sent.success)
         if (sent._tag === "Success") sent.success.destroy()
         else if (sent.failure.isSent && !isRead(request)) {

@@ -1,7 +1,6 @@
 /** The errors of the etcd v3 protocol. Clients compare their texts, so these are exactly etcd's. */
 import * as Data from "effect/Data"
 import * as ErrorTable from "../../services/errors/ErrorTable.ts"
-import { operationsMax } from "./Limits.ts"
 
 /** The codes of gRPC. */
 export const codes = {
@@ -71,16 +70,6 @@ export const invalidToken = error(codes.unauthenticated, "invalid auth token")
 export const permissionDenied = error(codes.permissionDenied, "permission denied")
 
 /**
- * The transaction needs feature level 3, which a cluster reaches only when all its servers run a
- * version of Titan that supports that level. etcd has no such error.
- */
-export const needsLevel3 = error(
-  unavailable,
-  "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
-    `or it may change a key twice, or it has more than ${operationsMax} operations; run titan status to see which servers to upgrade`
-)
-
-/**
  * Ends a stream whose token's rights have changed. etcd has no such error, because it keeps a watch
  * running after the permission for its keys is gone.
  */
@@ -110,7 +99,7 @@ export const counterparts: Readonly<Record<string, () => EtcdError>> = {
  * Returns true for the errors that occur while a cluster is being upgraded. The function `from`
  * below gives them the code `unavailable`, so that clients send the request again.
  */
-export const isTooNew = (error: object): boolean =>
+const isTooNew = (error: object): boolean =>
   "reason" in error && (error.reason === "TooNew" || error.reason === "Unreadable")
 
 /**

@@ -1,7 +1,6 @@
 /**
  * Finds the problems of a cluster from the statuses that its servers report. `Problems.ts` has the
- * thresholds and the messages. A server that runs an earlier version of Titan omits some fields of
- * the status, and a missing field is never reported as a problem.
+ * thresholds and the messages. A field that a status lacks is never reported as a problem.
  */
 import { partLimitedBy } from "../../layers/teams/QuotaLimits.ts"
 import { isReached, usedShare, withParts } from "../../services/status/Limit.ts"
@@ -39,7 +38,7 @@ const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): 
 
 /**
  * Finds out whether the leader has stopped committing entries. Reads the followers' reports too,
- * because the leader may not answer, or may run an earlier version.
+ * because the leader may not answer.
  */
 const stalledCommits = (statuses: Statuses): Findings => {
   const stalled = statuses.filter(({ commitStalledMs }) => commitStalledMs !== undefined)

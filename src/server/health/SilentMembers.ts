@@ -88,8 +88,7 @@ export const withKeepingAdvice = ({ leader }: ClusterAnswers, found: Finding): F
   leader?.keptVoters === undefined ? found : { ...found, advice: keepingAdvice[found.name] ?? found.advice }
 
 /**
- * Returns a server's `--keep-voters` and `--replace-after` as flags. A server before 0.7.0 counts
- * as having no `--keep-voters`.
+ * Returns a server's `--keep-voters` and `--replace-after` as flags.
  */
 export const describeKeptVoters = ({ keptVoters }: ServerStatus): string =>
   keptVoters === undefined ? "no --keep-voters" : keepingFlags(keptVoters).join(" ")

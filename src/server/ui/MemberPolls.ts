@@ -95,8 +95,7 @@ export class MemberPolls {
     })
 
   /**
-   * Fetches a server's events. Failures are ignored, because earlier versions of Titan record no
-   * events.
+   * Fetches a server's events. Failures are ignored, because the poll of its status reports them.
    */
   readonly #askEvents = (id: string, url: string): Effect.Effect<void> =>
     this.#options.members.getJson({ id, url, path: "/v1/events", headers: this.#options.headers }).pipe(

@@ -92,7 +92,8 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
  * Check the client's token, the CA that it trusts, and the servers' certificates. `attempts` has
  * the answer of each server, or of a proxy in front of that server. If the error has a `part`, the
  * token is valid but has no right to that part of the data. The client's requests for other data
- * are then not affected.
+ * are then not affected. If an attempt has the obstacle `OldRelease`, that server runs a release
+ * before Titan 0.7.0, and must be upgraded.
  *
  * @category errors
  * @since 0.1.0
@@ -143,7 +144,8 @@ export class Redirected extends Schema.TaggedError<Redirected>()("NotLeader", {
 export class Unreachable extends Schema.TaggedError<Unreachable>()("Unreachable", {
   ...explanation,
   /**
-   * The server answers but refuses this client (401 or 403), or its certificate cannot be trusted.
+   * The server answers but refuses this client (401 or 403), its certificate cannot be trusted,
+   * or its release is too old.
    */
   isUnauthorized: Schema.optionalKey(Schema.Boolean)
 }) {}

@@ -171,13 +171,12 @@ const beginAnywhere = Effect.fnUntraced(function*(
 })
 
 /** Returns the error for a subscription that breaks after it has delivered messages. */
-const interrupted = (failure: SubscribeFailure): SubscriptionFailed =>
-  failure._tag === "SubscriptionFailed" ? failure : new SubscriptionFailed({
-    reason: "Interrupted",
-    message: `the connection has ended (${
-      describeFailure(failure)
-    })${phrases.subscribe}again, from the last position that you received`
-  })
+const interrupted = (failure: SubscribeFailure): SubscriptionFailed => {
+  if (failure._tag === "SubscriptionFailed") return failure
+  const problem = `the connection has ended (${describeFailure(failure)})`
+  const message = `${problem}${phrases.subscribe}again, from the last position that you received`
+  return new SubscriptionFailed({ reason: "Interrupted", message, problem })
+}
 
 /** See `RaftClient.subscribe`. */
 export const make =

@@ -26,10 +26,14 @@ export const faults = {
 
 /**
  * Returns an error text with advice, for the case that every server refuses the client, or that the
- * client trusts no server's certificate.
+ * client trusts no server's certificate or release.
  */
 export const describeRefusals = (failures: ReadonlyArray<Explanation>): string => {
   const found = new Set(failures.map(({ obstacle }) => obstacle))
+  if (found.has("OldRelease")) {
+    return "this client needs servers of Titan 0.7.0 or later: upgrade the servers first "
+      + "(docs/operations/change.md), and use a client of their release until then"
+  }
   const fault = Object.values(faults).find(({ obstacle }) => found.has(obstacle))
   const isAboutClient = found.has("Refused") || found.has("OtherCa")
   return fault === undefined || isAboutClient

@@ -21,6 +21,8 @@ export const obstacles = [
   "NotAsked",
   // Another server than the expected one answers at the URL.
   "OtherServer",
+  // The server runs a release of Titan that is too old for this client.
+  "OldRelease",
   // The server has not answered yet.
   "Pending"
 ] as const

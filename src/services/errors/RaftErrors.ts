@@ -451,8 +451,8 @@ export class SnapshotFailed extends Schema.TaggedError<SnapshotFailed>()("Snapsh
  *
  * - `Refused`: the state machine does not accept the request, or failed on it.
  * - `TooMany`: every server has as many subscriptions as it allows.
- * - `Unsupported`: the state machine has no subscriptions, or the servers run an earlier version.
- * - `Unauthorized`: no server accepts this client or its token.
+ * - `Unsupported`: the state machine has no subscriptions.
+ * - `Unauthorized`: no server accepts this client or its token, or the servers are too old for it.
  *
  * @see `RaftClient.subscribe` for an example
  * @category errors
@@ -462,7 +462,12 @@ export class SubscriptionFailed extends Schema.TaggedError<SubscriptionFailed>()
   reason: Schema.Literals(["Interrupted", "Unavailable", "Refused", "TooMany", "Unsupported", "Unauthorized"]),
   message: Schema.String,
   /** Names the data that the subscription needs, if the token has rights only to other data. */
-  part: Schema.optionalKey(Schema.String)
+  part: Schema.optionalKey(Schema.String),
+  /**
+   * For the reason `Interrupted`: what has happened, without the advice that `message` adds.
+   * Servers of Titan 0.7.0 don't send it.
+   */
+  problem: Schema.optionalKey(Schema.String)
 }) {
   /** True if a new subscription can succeed although nothing else changes. */
   get canRetry(): boolean {

@@ -2,7 +2,6 @@
  * Recognizes the cause of an error from its text. This is needed where servers of earlier releases
  * send no separate field for the cause.
  */
-import { fromSystem, type Obstacle } from "./Obstacle.ts"
 
 /**
  * These phrases are part of the protocols, because released clients search error messages for them.
@@ -32,31 +31,14 @@ export const stillJoining = "is still joining its cluster"
 /** Returns true if a peer's refusal is temporary, because the peer has only just joined. */
 export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
 
-/** Returns true for the body of the 404 with which a server answers a path that it lacks. */
-export const isUnknownRoute = (body: string): boolean => body.includes("\"message\":\"there is no route for ")
-
 /**
- * If the message of an interrupted subscription advises subscribing again, returns the text before
- * that advice, which describes the problem.
+ * Returns the problem that has interrupted a subscription, or `undefined` for any other error. For
+ * a server of 0.7.0, that is the text before the advice to subscribe again.
  */
-export const interruptionIn = (message: string): string | undefined => {
+export const interruptionOf = (
+  { message, problem }: { readonly message: string; readonly problem?: string }
+): string | undefined => {
+  if (problem !== undefined) return problem
   const end = message.indexOf(phrases.subscribe)
   return end === -1 ? undefined : message.slice(0, end)
 }
-
-const pollTexts: ReadonlyArray<readonly [string, Obstacle]> = [
-  ["not asked, because its URL has no TLS", "NotAsked"],
-  ["its certificate is not trusted: it has expired", "Expired"],
-  ["its certificate is not trusted: it is not valid yet", "NotYetValid"],
-  ["its certificate is not trusted: it is not from a CA", "OtherCa"],
-  ["its certificate is for another host", "OtherHost"],
-  ["it does not speak TLS", "WithoutTls"],
-  ["does not answer", "Timeout"]
-]
-
-/**
- * Classifies the text that says why a member could not be asked for its status, such as a timeout
- * or an expired certificate. The dashboard needs this because released servers send only the text.
- */
-export const pollObstacle = (problem: string): Obstacle | undefined =>
-  pollTexts.find(([text]) => problem.startsWith(text))?.[1] ?? fromSystem(problem).obstacle

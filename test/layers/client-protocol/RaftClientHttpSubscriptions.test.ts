@@ -20,6 +20,7 @@ import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as WebSocketRoute from "../../../src/layers/http/WebSocketRoute.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../src/services/RaftNode.ts"
+import { report } from "../../../src/services/status/ServerStatus.ts"
 import { bytes, text } from "../../services/journal.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { patientAttempts } from "../http/withoutPauses.ts"
@@ -42,7 +43,7 @@ const serving = (messages: Stream.Stream<Uint8Array, SubscriptionFailed>) => {
 const errorOf = (client: RaftClient.RaftClient["Service"]) =>
   Effect.flip(Stream.runDrain(RaftClient.subscribe(client, bytes("x"))))
 
-/** Starts a server of an earlier version, which knows only one of the calls. */
+/** Starts a server that reports the release 0.6.0, and answers no other call. */
 const servingEarlier = Effect.suspend(() => {
   const group = ClientRpcs.omit(
     "Propose",
@@ -55,8 +56,12 @@ const servingEarlier = Effect.suspend(() => {
     "Subscribe"
   )
   const protocol = WebSocketRoute.protocol({ path, purpose: "a test" })
+  const status = Effect.map(FakeNode.make().service.status, (own) => ({
+    ...report(own, () => undefined),
+    version: "0.6.0"
+  }))
   const earlier = RpcServer.layer(group, { disableTracing: true, disableFatalDefects: true }).pipe(
-    Layer.provide([protocol, group.toLayer({ Status: () => Effect.never })]),
+    Layer.provide([protocol, group.toLayer({ Status: () => status })]),
     Layer.provide(serialization)
   )
   return FakeNode.serve(FakeNode.make(), earlier)
@@ -104,8 +109,8 @@ describe("a subscription over the network", () => {
     Effect.gen(function*() {
       const earlier = yield* servingEarlier
       const error = yield* errorOf(yield* clientOf([earlier]))
-      assert.strictEqual(error.reason, "Unsupported")
-      assert.include(error.message, "upgrade")
+      assert.strictEqual(error.reason, "Unauthorized")
+      assert.include(error.message, "upgrade the servers")
       const client = yield* clientOf([earlier, yield* serving(Stream.succeed(bytes("new")))])
       for (let i = 0; i < 2; i++) {
         assert.deepStrictEqual((yield* Stream.runCollect(RaftClient.subscribe(client, bytes("x")))).map(text), ["new"])

@@ -1,7 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as HttpRouter from "effect/http/HttpRouter"
-import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import { once } from "node:events"
 import * as Http from "node:http"
@@ -116,45 +114,6 @@ describe("a follower's HTTP API", () => {
       })
       const reply = yield* put((yield* followerOf(yield* listen(broken))).url)
       assert.deepStrictEqual([reply.status, json(reply), asked], [504, outcomeUnknown, 1])
-    }))
-
-  it.live("says that the leader must be upgraded if it lacks the routes of machines", () =>
-    Effect.gen(function*() {
-      let message = "there is no route for POST here; see /openapi.json"
-      let headers = {}
-      const leader = yield* listen(Http.createServer((_, response) => {
-        response.writeHead(404, { "content-type": "application/json", ...headers })
-        response.end(JSON.stringify({ _tag: "NotFound", message, outcome: "not-applied" }))
-      }))
-      const node = FakeNode.make("n2")
-      node.status = { ...node.status, role: "Follower", leaderId: "n1" }
-      const route = HttpRouter.add("POST", "/v1/machines/door/Enter", HttpServerResponse.empty({ status: 307 }))
-      const gateway = Gateway.layer({ node: node.service, urlOf: () => leader, tls: undefined, forwardAll: false })
-      const url = yield* FakeNode.serve(node, Layer.provideMerge(route, gateway))
-      const call = (session = {}) => send(`${url}/v1/machines/door/Enter`, "POST", bytes("{}"), session)
-
-      const reply = yield* call()
-      assert.deepStrictEqual(
-        [reply.status, json(reply)],
-        [404, {
-          _tag: "NotFound",
-          message: "the leader n1 has no routes for machines, which need Titan 0.6.0 or later; "
-            + "upgrade n1, or make an upgraded server the leader with titan transfer-leader",
-          outcome: "not-applied"
-        }]
-      )
-      assert.include(json(yield* call({ "titan-session": "7", "titan-sequence": "3" })), { outcome: "unknown" })
-      message = "door has no procedure Enter"
-      const other = yield* call()
-      assert.strictEqual(other.headers["content-type"], "application/json")
-      assert.deepStrictEqual([other.status, json(other)], [404, { _tag: "NotFound", message, outcome: "not-applied" }])
-
-      // A procedure's own error can have this status and any message.
-      message = "there is no route for a bicycle"
-      headers = { "titan-failure": "typed" }
-      const own = yield* call()
-      assert.include(json(own), { message })
-      assert.strictEqual(own.headers["titan-failure"], "typed")
     }))
 
   it.live("asks for each new connection, and tries again after one was refused", () =>

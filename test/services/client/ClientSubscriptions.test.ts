@@ -95,6 +95,7 @@ describe("a client's subscription", () => {
         yield* TestClock.adjust("10 seconds")
         const error = yield* whileTimePasses(Fiber.join(fiber))
         assert.strictEqual(error.reason, "Interrupted")
+        assert.isTrue(error.message.startsWith(error.problem ?? "no problem"))
         assert.isTrue(error.canRetry)
         const resumed = yield* following(cluster, "1")
         yield* put(cluster, "b")

@@ -1,7 +1,7 @@
 /** The texts in this file are those of released servers. Never change them. */
 import { assert, describe, it } from "@effect/vitest"
 import { databaseReason, phrases as ofDatabases } from "../../../src/features/sql/model/ReleasedTexts.ts"
-import { interruptionIn, peerReason, phrases, pollObstacle } from "../../../src/services/errors/ReleasedTexts.ts"
+import { interruptionOf, peerReason, phrases } from "../../../src/services/errors/ReleasedTexts.ts"
 
 describe("the texts of released servers", () => {
   it("are still sent, because released clients search for them", () => {
@@ -46,19 +46,8 @@ describe("the texts of released servers", () => {
 
   it("name the problem that has interrupted a subscription", () => {
     const problem = "this server is stopping"
-    assert.strictEqual(interruptionIn(`${problem}; subscribe at another server, from the last position`), problem)
-    assert.isUndefined(interruptionIn("the servers have no subscriptions; upgrade them"))
+    assert.strictEqual(interruptionOf({ message: `${problem}; subscribe at another server` }), problem)
+    assert.strictEqual(interruptionOf({ message: "other words", problem }), problem)
+    assert.isUndefined(interruptionOf({ message: "the servers have no subscriptions; upgrade them" }))
   })
-
-  it.each([
-    ["not asked, because its URL has no TLS", "NotAsked"],
-    ["its certificate is not trusted: it has expired", "Expired"],
-    ["its certificate is not trusted: it is not valid yet", "NotYetValid"],
-    ["its certificate is not trusted: it is not from a CA that is trusted here (INVALID_CA)", "OtherCa"],
-    ["its certificate is for another host: 10.0.0.1", "OtherHost"],
-    ["it does not speak TLS: use http:// for it", "WithoutTls"],
-    ["does not answer", "Timeout"],
-    ["Client network socket disconnected before secure TLS connection was established", "Handshake"],
-    ["has closed the connection", undefined]
-  ])("%j has the obstacle %s", (problem, expected) => assert.strictEqual(pollObstacle(problem), expected))
 })

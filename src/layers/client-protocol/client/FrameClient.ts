@@ -17,6 +17,7 @@ import type { Parents } from "../../../services/observation/Spans.ts"
 import { monotonicMs } from "../../../services/time/MonotonicClock.ts"
 import { NumberedMap } from "../../../support/NumberedMap.ts"
 import * as NodeSocket from "../../http/platform/NodeSocket.ts"
+import { releaseHeader } from "../../http/RpcPaths.ts"
 import { memberOptions } from "../../http/Tls.ts"
 import type { Frame } from "../../wire/Frames.ts"
 import * as ClientFrames from "../ClientFrames.ts"
@@ -73,11 +74,16 @@ const failed = (cause: unknown, kind: "Unknown" | "Timeout" = "Unknown"): Socket
 /** Returns whether the server closed the connection without an answer. */
 const isHungUp = (error: NodeJS.ErrnoException): boolean => error.code === "ECONNRESET"
 
+interface Upgraded {
+  readonly stream: Duplex
+  readonly release: string | undefined
+}
+
 /** Asks for the upgrade. The stream is destroyed with the scope, even before it is open. */
-const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.SocketError, Scope.Scope> =>
+const upgrade = (options: Options): Effect.Effect<Upgraded | Refused, Socket.SocketError, Scope.Scope> =>
   Effect.suspend(() => {
     let opened: { readonly destroy: () => unknown } | undefined
-    const asked = Effect.callback<Duplex | Refused, Socket.SocketError>((resume) => {
+    const asked = Effect.callback<Upgraded | Refused, Socket.SocketError>((resume) => {
       const { ca, headers, id, timeoutMs, url } = options
       const isSecure = url.startsWith("https:")
       const beganMs = performance.now()
@@ -91,7 +97,7 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
       opened = request
       const timedOut = () => end(Effect.fail(failed(new Error(`no connection within ${timeoutMs} ms`), "Timeout")))
       let timer = setTimeout(timedOut, Math.min(timeoutMs, timerMsMax))
-      const end = (result: Effect.Effect<Duplex | Refused, Socket.SocketError>): void => {
+      const end = (result: Effect.Effect<Upgraded | Refused, Socket.SocketError>): void => {
         clearTimeout(timer)
         resume(result)
       }
@@ -107,14 +113,14 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
           clearTimeout(timer)
           awaitAnswer((answerMsMax + 2 * (performance.now() - beganMs)) / answerSteps, answerSteps)
         }))
-      request.on("upgrade", (_, stream, head) => {
+      request.on("upgrade", (response, stream, head) => {
         opened = stream
         // Ignore errors here, because an error without a listener would crash the process. The
         // socket's reader reports that the connection has ended.
         stream.on("error", () => {})
         stream.setNoDelay(true)
         if (head.length > 0) stream.unshift(head)
-        end(Effect.succeed(stream))
+        end(Effect.succeed({ stream, release: response.headersDistinct[releaseHeader]?.[0] }))
       })
       request.on("response", ({ statusCode = 0 }) => {
         if (statusCode < 500) return refused("Refused")
@@ -180,6 +186,8 @@ export interface FrameConnection extends Pick<ConnectionWith<Socket.SocketError>
    * while this socket is being read.
    */
   readonly socket: Socket.Socket
+  /** The release of Titan that the server has announced, if it has. */
+  readonly release: string | undefined
 }
 
 /** An encoded RPC `Pong`. It is copied, because a view would keep the encoder's 64 KiB alive. */
@@ -192,8 +200,9 @@ const pong = Effect.map(RpcSerialization.RpcSerialization, (rpc) => {
 export const open = Effect.fnUntraced(function*(
   options: Options
 ): Effect.fn.Return<FrameConnection | Refused, Socket.SocketError, Scope.Scope> {
-  const stream = yield* upgrade(options)
-  if (typeof stream === "string") return stream
+  const upgraded = yield* upgrade(options)
+  if (typeof upgraded === "string") return upgraded
+  const { release, stream } = upgraded
   const calls = new Calls(stream)
   const clock = yield* Clock.Clock
   const { reader, writer } = FrameSocket.rpcs(
@@ -204,6 +213,7 @@ export const open = Effect.fnUntraced(function*(
   const ask = <F>(encode: (id: number) => Buffer, decode: (body: Uint8Array) => Answers<F>, parents?: Parents) =>
     Effect.map(calls.ask(encode, parents), decode)
   return {
+    release,
     socket: Socket.make({
       writer,
       reader: Effect.andThen(Effect.addFinalizer((exit) => Effect.sync(() => calls.end(exit))), reader)

@@ -74,8 +74,9 @@ export class OwnCluster {
     if (clusterId !== own?.clusterId) return false
     if (timeline !== undefined && own.timeline !== undefined) return timeline === own.timeline
     if (diskMarks && own.diskMarks) return diskMarks.some((mark) => own.diskMarks?.includes(mark))
-    // Earlier servers report neither a timeline nor disk marks, so compare the terms. Terms count
-    // from the creation of a cluster (`Numbering.ts`), so two clusters rarely have the same one.
+    // A cluster without the store has no timeline, and a program's own transport may report no disk
+    // marks. So compare the terms, which count from the creation of a cluster (`Numbering.ts`). Two
+    // clusters rarely have the same one.
     return this.isInside || (timeline === own.timeline && term === own.term)
   }
 

@@ -29,8 +29,8 @@ import * as ConfigurationCodec from "../../wire/ConfigurationCodec.ts"
 import { ClientRpcs, path, proposal, questions, type Reconfigure, serialization, unpack } from "../ClientRpc.ts"
 import * as RequestSizes from "../RequestSizes.ts"
 import * as SpanParents from "../SpanParents.ts"
-import * as EarlierServers from "./EarlierServers.ts"
 import * as FrameClient from "./FrameClient.ts"
+import * as ServerRelease from "./ServerRelease.ts"
 import * as SubscriptionCalls from "./SubscriptionCalls.ts"
 
 /** The interval between pings on an idle connection, in milliseconds. */
@@ -93,8 +93,8 @@ const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
 
 /**
  * Rewrites the error of a connection that the server `gateway` was to forward, so that it names
- * that server. Sets the obstacle `Proxy` if the gateway can't forward at all: servers before
- * version 0.4.0 lack the route for forwarding, and a proxy may block that route.
+ * that server. Sets the obstacle `Proxy` if the gateway can't forward at all, because a proxy
+ * blocks the route for forwarding.
  */
 export const explainDetour = (gateway: string, error: Unreachable): Unreachable =>
   error.obstacle === "Proxy" || /Unexpected server response: 4(?:00|03|04|05)/.test(error.reason)
@@ -151,8 +151,8 @@ export type Refusals = Map<string, number>
 const refusedMs: Readonly<Record<FrameClient.Refused, number>> = { Refused: 600_000, Silent: 10_000 }
 
 /**
- * Opens a connection with frames. Returns `undefined` if the server refuses: earlier versions and
- * some proxies support only WebSockets.
+ * Opens a connection with frames. Returns `undefined` if the upgrade is refused, because some
+ * proxies support only WebSockets.
  */
 const withFrames = Effect.fnUntraced(function*(
   options: FrameClient.Options,
@@ -325,6 +325,7 @@ export const open = Effect.fnUntraced(
       takeSnapshot: orLost(client.TakeSnapshot()),
       subscribe: SubscriptionCalls.make((request, options) => client.Subscribe({ request }, options), lost)
     }
-    return RequestSizes.limited(EarlierServers.adapted(connection))
+    yield* ServerRelease.check(connection, framed?.release)
+    return RequestSizes.limited(connection)
   }
 )

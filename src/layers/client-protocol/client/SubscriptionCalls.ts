@@ -44,18 +44,10 @@ const inTurn = <E>(
       : Stream.concat(Stream.fromArray(opened.first), Stream.fromPull(Effect.succeed(opened.pull)))
   }))
 
-/**
- * Turns a defect from the server into an error. The server answers with a defect if it doesn't know
- * the call `Subscribe`, or if its code has failed.
- */
+/** Turns a defect, with which the server answers if its code has failed, into an error. */
 const parseRefusal = (defect: unknown): SubscriptionFailed => {
   const text = defect instanceof Error ? defect.message : String(defect)
-  return text.includes("Unknown request tag")
-    ? new SubscriptionFailed({
-      reason: "Unsupported",
-      message: "it runs an earlier version, without subscriptions; upgrade it"
-    })
-    : new SubscriptionFailed({ reason: "Refused", message: `the server has failed on this request: ${text}` })
+  return new SubscriptionFailed({ reason: "Refused", message: `the server has failed on this request: ${text}` })
 }
 
 /**

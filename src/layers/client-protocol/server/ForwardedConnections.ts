@@ -14,7 +14,7 @@ import type { UrlOf } from "../../../services/status/ServerStatus.ts"
 import type { MemberRequests } from "../../http/MemberRequests.ts"
 import * as NodeHttpServerRequest from "../../http/platform/NodeHttpServerRequest.ts"
 import { usesTls } from "../../http/RequestUrl.ts"
-import { clientPath, memberHeader } from "../../http/RpcPaths.ts"
+import { clientPath, memberHeader, releaseHeader } from "../../http/RpcPaths.ts"
 import { completedBytes, type Forward } from "../../http/WebSocketRoute.ts"
 
 /** The time in which the member must accept the connection, in milliseconds. */
@@ -24,7 +24,9 @@ type Message = Pick<IncomingMessage, "headers" | "socket">
 
 const handshakeOf = ({ headers }: Message): ReadonlyArray<readonly [string, string]> =>
   Object.entries(headers).flatMap(([name, value]) =>
-    /^(?:authorization|connection|upgrade|sec-websocket-.*)$/.test(name) ? [[name, String(value)] as const] : []
+    name === releaseHeader || /^(?:authorization|connection|upgrade|sec-websocket-.*)$/.test(name)
+      ? [[name, String(value)] as const]
+      : []
   )
 
 const refusal = (status: number, text: string): HttpServerResponse.HttpServerResponse =>

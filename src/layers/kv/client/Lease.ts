@@ -173,8 +173,7 @@ const renew = Effect.fnUntraced(function*(store: StoreAccess, lease: number) {
 })
 
 /**
- * Returns the leader's wall-clock time. Leaders of version 0.1.0 don't send it, and then this
- * returns the program's own time.
+ * Returns the leader's wall-clock time.
  */
 export const leaderTimeMs = (store: StoreAccess): Effect.Effect<number, ReadError | StoreError | Malformed> =>
   Effect.gen(function*() {

@@ -76,18 +76,15 @@ const leaseOf = (
  * Sends a write that attaches keys to a lease. Returns `LeaseNotFound` if the lease's timeline is
  * over, because the lease has then ended too.
  */
-const writeFor = <E extends { readonly _tag: string }>(
+const writeFor = <E>(
   { lease, timeline }: KnownLease,
   command: Write,
   propose: (command: StoreCommand) => Effect.Effect<StoreResult, E>
 ): Effect.Effect<StoreResult, E> => {
   const ended: StoreResult = { _tag: "LeaseNotFound", lease }
-  return propose({ _tag: "InTimeline", timeline, command }).pipe(
-    Effect.map((result) => result._tag === "Timeline" ? ended : result),
-    // Servers that don't support timelines can't be the cluster that granted the lease, so the
-    // lease has ended. Only a refused `Write` proves this, because servers with timelines may still
-    // refuse `WriteAsEtcd` as too new.
-    Effect.catchIf((error) => command._tag === "Write" && isTooNew(error), () => Effect.succeed(ended))
+  return Effect.map(
+    propose({ _tag: "InTimeline", timeline, command }),
+    (result) => result._tag === "Timeline" ? ended : result
   )
 }
 
@@ -95,7 +92,7 @@ const writeFor = <E extends { readonly _tag: string }>(
  * Wraps `propose` and `read` so that requests for leases carry their timeline. `present` returns
  * the id of the cluster's present timeline, if there is one.
  */
-export const make = <E1 extends { readonly _tag: string }, E2>(
+export const make = <E1, E2>(
   propose: (command: StoreCommand) => Effect.Effect<StoreResult, E1>,
   read: (query: StoreQuery) => Effect.Effect<StoreAnswer, E2>,
   present: Effect.Effect<string | undefined, E2>
@@ -122,16 +119,7 @@ export const make = <E1 extends { readonly _tag: string }, E2>(
       latest ??= yield* present
       while (latest !== undefined) {
         const timeline: string = latest
-        const result = yield* Effect.catchIf(
-          propose({ _tag: "InTimeline", timeline, command }),
-          isTooNew,
-          (error) => Effect.succeed({ _tag: "TooNew", error } as const)
-        )
-        if (result._tag === "TooNew") {
-          latest = yield* present
-          if (latest === timeline) return yield* Effect.fail(result.error)
-          continue
-        }
+        const result = yield* propose({ _tag: "InTimeline", timeline, command })
         if (result._tag === "Granted") note(result.lease, timeline)
         if (result._tag !== "Timeline") return result
         latest = result.timeline?.id

@@ -239,7 +239,7 @@ export interface StoreAccess extends Writes<ProposeError> {
   ) => Effect.Effect<{ readonly revision: number }, ProposeError | StoreError | Malformed>
   /** Returns a `read` that fails with `Compacted` unless the cluster is in the given timeline. */
   readonly within: (timeline: string) => Pick<StoreAccess, "read">
-  /** Returns the present timeline, or `undefined` if some members don't know timelines yet. */
+  /** Returns the present timeline, or `undefined` if the cluster has none yet. */
   readonly timeline: Effect.Effect<Timeline | undefined, ReadError | Malformed>
 }
 

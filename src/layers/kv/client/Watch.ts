@@ -101,8 +101,7 @@ export interface WatchOptions {
   readonly only?: "put" | "delete"
   /**
    * Limits which values the server sends, to save traffic. Only keys that begin with one of these
-   * prefixes (at most 8) arrive with their values. Other keys arrive with empty values, unless the
-   * server is of an earlier version, which sends all values.
+   * prefixes (at most 8) arrive with their values. Other keys arrive with empty values.
    */
   readonly valuesOf?: ReadonlyArray<string>
   /**
@@ -309,22 +308,6 @@ class Start {
 }
 
 /**
- * Opens the watch at a server. Servers of earlier versions refuse `valuesOf`, so after a refusal
- * this tries again without that option.
- */
-const subscribe = (
-  client: RaftClient.RaftClient["Service"],
-  request: WatchRequest,
-  atLeader: boolean | undefined
-): Stream.Stream<Uint8Array, SubscriptionFailed> => {
-  const { valuesOf, ...plain } = request
-  const messages = RaftClient.subscribe(client, watchRequest.encode(request), { atLeader })
-  return valuesOf === undefined
-    ? messages
-    : Stream.catchIf(messages, ({ reason }) => reason === "Refused", () => subscribe(client, plain, atLeader))
-}
-
-/**
  * Returns the changes of `keys`, revision by revision. The first element tells where the watch has
  * started.
  */
@@ -352,7 +335,7 @@ export const revisions = (
     const onError = (error: WatchError): Effect.Effect<void> =>
       cursor.hasStarted || !isInterruption(error) ? Effect.void : start.failed(error)
     return follow({
-      connect: () => subscribe(client, cursor.connect(), atLeader),
+      connect: () => RaftClient.subscribe(client, watchRequest.encode(cursor.connect()), { atLeader }),
       read: (messages) => Stream.tapError(items(messages), onError),
       canResume: () => cursor.hasStarted || start.canWait
     })

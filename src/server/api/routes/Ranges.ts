@@ -1,7 +1,6 @@
 /**
  * The routes that list and delete ranges, and read earlier revisions. If a list request uses only
- * `basicParameters`, it is run as the simpler query that Titan 0.1.0 understands, because the
- * cluster may still have servers of that version.
+ * `basicParameters`, it takes the store's fast path, and its items have fewer fields.
  */
 import * as Effect from "effect/Effect"
 import { toKeys } from "../../../layers/kv/client/KeyRange.ts"

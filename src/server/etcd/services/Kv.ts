@@ -60,14 +60,13 @@ export const run = <Tag extends OperationResult["_tag"]>(
 /**
  * Runs a transaction under etcd's rules where they differ from the store's. For example, etcd's
  * nested conditions see the state before the transaction, whereas the store's see its earlier
- * operations. etcd's rules need feature level 3, which all servers must support. At a lower level
- * the request fails, because the store's rules could choose the wrong branch.
+ * operations.
  */
 const runAsEtcd = ({ client, store }: Call, operation: Operation): Done => {
   const done = mayWrite(operation)
     ? store.write({ _tag: "WriteAsEtcd", operation }, ["Done"])
     : StoreAccess.direct(client).read({ _tag: "RunAsEtcd", operation }, ["Done"])
-  return Effect.mapError(done, (error) => Errors.isTooNew(error) ? Errors.needsLevel3() : Errors.from(error))
+  return Effect.mapError(done, Errors.from)
 }
 
 /**

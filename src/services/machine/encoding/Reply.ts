@@ -95,7 +95,7 @@ export const refusedBySchema: Uint8Array = unreadableBecause(
 
 /**
  * An "unreadable" reply with a general explanation, which stands in for a reply that gives no
- * reason. Leaders up to 0.6.0 send these bytes where later ones send `refusedBySchema`.
+ * reason.
  */
 export const withoutReason: Uint8Array = unreadableBecause(
   "the servers cannot read this request. Check the machine's name: one in the option machines needs it, and "

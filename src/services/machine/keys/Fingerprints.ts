@@ -57,7 +57,7 @@ export const canReduce = ({ ast }: Schema.Top): boolean =>
  * True for a command that has no filled default to leave out and nothing to sort. `supplied` and
  * `whole` give it the same fingerprint.
  */
-export const isFlat = (command: unknown): boolean =>
+const isFlat = (command: unknown): boolean =>
   filledIn(command) === undefined && Object.values(command as object).every(isScalar)
 
 /** Sorts the fields of plain objects, and leaves out those that are `undefined`. */
@@ -167,7 +167,7 @@ function* omissionsOf(fields: ReadonlyArray<Field>): Generator<Filled> {
 export interface Candidates {
   /** The fields whose default isn't a constant, and now gives another value. */
   readonly generated: Filled
-  /** The fingerprint of a client of 0.6.0. */
+  /** The fingerprint that includes the defaults. Titan 0.6.0 stored it with every key. */
   readonly whole: string
   /** Returns a fingerprint for each omission. Each of them also leaves out `filled`. */
   readonly without: (filled: Filled) => Iterable<string>
@@ -184,8 +184,9 @@ export class Fingerprints<C> {
   }
 
   /**
-   * Returns the fingerprint that clients of 0.6.0 send. It includes the defaults, and doesn't sort
-   * a `Map` or `Set`.
+   * Returns the fingerprint that includes the defaults, and doesn't sort a `Map` or `Set`. Never
+   * change it, because stored keys have it: all keys of Titan 0.6.0, and those of a schema that
+   * `canReduce` refuses.
    */
   whole(command: C, bytes: Uint8Array): string {
     if (Object.values(command as object).every(isScalar)) return hashOf(CommandLevels.read(bytes).content)

@@ -152,10 +152,8 @@ const additionCheck = ({ from, maker, schema, to }: Direction): Check | undefine
 }
 
 /**
- * Does on the server what `additionCheck` does on the client, because clients of 0.5.0 lack that
- * check. Such a client sends only the hash of the layouts that it expects of the server, and not
- * its own layouts. So only the command's bytes can show that the client's schema has an extra
- * field.
+ * Does on the server what `additionCheck` does on the client, for a request without an envelope.
+ * Only the command's bytes can then show that the client's schema has an extra field.
  */
 export const unknownFieldCheck = ({ maker, schemas }: Layouts.VersionSchema): Check | undefined => {
   if (!describe(schemas.command).nodes.some(({ _tag }) => _tag === "Struct")) return undefined

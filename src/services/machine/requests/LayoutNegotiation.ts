@@ -12,7 +12,6 @@ import { areSame } from "../../../support/Bytes.ts"
 import { OutcomeUnknown } from "../../errors/RaftErrors.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as Envelope from "../encoding/Envelope.ts"
-import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { requests } from "../encoding/SubscriptionMessages.ts"
 import * as LayoutCheck from "./LayoutCheck.ts"
@@ -92,21 +91,16 @@ const keyKnown = <A>(): Effect.Effect<A, OutcomeUnknown> =>
   ))
 
 /**
- * Rewrites a leader's reply that it can't read a command, so that the reply names the likely cause:
- * the command carries a feature level or an idempotency key. Only the client can name that cause,
- * because a leader with an older release doesn't know these prefixes.
+ * Rewrites a leader's reply that it can't read a command with a level of the option `levels`, so
+ * that the reply names that likely cause. Only the client can name it, because a leader whose
+ * program lacks the option doesn't know the level's prefix.
  */
 const explained = (command: Uint8Array, reply: Uint8Array): Uint8Array => {
-  const isOfEarlierTitan = areSame(reply, Reply.withoutReason)
-  if (!isOfEarlierTitan && !Reply.isUnreadable(reply) && !areSame(reply, Reply.refusedBySchema)) return reply
   const { level } = CommandLevels.read(command)
-  const needs = [
-    ...level > 0 ? [`a program with level ${level} of the option levels`] : [],
-    ...isOfEarlierTitan && isKeyed(command) ? ["Titan 0.6.0 or later for its idempotency key"] : []
-  ]
-  if (needs.length === 0) return isOfEarlierTitan ? Reply.refusedBySchema : reply
+  if (level === 0 || (!Reply.isUnreadable(reply) && !areSame(reply, Reply.refusedBySchema))) return reply
   return Reply.unreadableBecause(
-    `the leader cannot read this command, which needs ${needs.join(" and ")}. Upgrade all servers, and send it again. `
+    `the leader cannot read this command, which needs a program with level ${level} of the option levels. `
+      + "Upgrade all servers, and send it again. "
       + "If they have that already, the leader's schema has other checks than the client's"
   )
 }

@@ -89,6 +89,11 @@ const joined = ({ command, finish }: Layouts.Matched, { finish: last }: Translat
   finish: finish && last ? (reply) => last(finish(reply)) : finish ?? last
 })
 
+/** The reply to a command whose client hasn't checked that the server knows all of its fields. */
+const oldClient: Uint8Array = Reply.unreadableBecause(
+  "this client is too old for the servers: upgrade the client to Titan 0.7.0 or later"
+)
+
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
 
 export class Translator {
@@ -177,6 +182,7 @@ export class Translator {
     const client = Envelope.versionOf(head)
     const sent = Envelope.strip(bytes)
     if (ConsumerEntries.isMarked(sent)) return { command: sent }
+    if (client !== undefined && !Envelope.hasCheckedFields(head)) return { command: voided, refusal: oldClient }
     const reader = this.#readerFor(client, running)
     const isUnchecked = this.#isUnchecked("command", running, client)
     const limit = reader.limits?.command
@@ -197,8 +203,8 @@ export class Translator {
       const wasRight = this.#expectsEarlier(head, client, running)
       return { command, refusal: Reply.unreadable, finish: wasRight ? offer.tellIfUnreadable : offer.tell }
     }
-    // A client that sends no envelope is old, and shows the user the reason for a refusal only if
-    // the reply is a `Reply.failure`.
+    // A client that sends no envelope may show the user the reason for a refusal only if the reply
+    // is a `Reply.failure`.
     const refuse = client === undefined ? Reply.failure : Reply.unreadableBecause
     if (tooLong !== undefined) return { command, refusal: refuse(`the command ${tooLong}`) }
     const problem = client === undefined ? offer.withOldest.request(command) : undefined
@@ -210,11 +216,8 @@ export class Translator {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
     }
-    // Search for unknown fields only if the client hasn't. A client with a later version of the
-    // machine has already checked that converting the command to that version restores any field
-    // which this server skips (`LayoutCheck.ts`).
-    const isChecked = Envelope.hasCheckedFields(head) || (client ?? 1) > running.version
-    const unknown = isChecked ? undefined : offer.unknownField?.(command)
+    // A client that sends an envelope has searched for unknown fields itself (`LayoutCheck.ts`).
+    const unknown = client === undefined ? offer.unknownField?.(command) : undefined
     if (unknown !== undefined) return { command, refusal: refuse(unknown) }
     if (reader === running) return { command, finish }
     try {

@@ -30,8 +30,7 @@ interface Form {
 
 /**
  * Removes the prefix that marks a reply as the stored reply of an earlier call. It is used if the
- * client has sent no idempotency key, because such a client may run Titan 0.5.0, which can't read
- * that prefix.
+ * client has sent no idempotency key, because such a client may not expect that prefix.
  */
 const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
   const repeated = Reply.repeatedIn(reply)
@@ -155,7 +154,11 @@ export class KeyMatching {
       finish: this.#isComparable(kept, forms, running) ? undefined : incomparable
     })
     const countMax = countOmissions(running.value, running.bytes)
-    if (countMax === 0) return refused([running])
+    if (countMax === 0) {
+      const hash = this.#fingerprintsOf(running.contract).whole(running.value, running.bytes)
+      const isSame = hash.startsWith(kept.fingerprint)
+      return isSame ? { command: KeyEntries.withFingerprint(command, hash) } : refused([running])
+    }
     // Suppose that this command sets a field to a value other than its default, and that an earlier
     // version lacks the field. A first call from a client of that version got the default, and so
     // had another payload. So don't try this command's form in that version, which would match it.

@@ -92,7 +92,7 @@ export class Subscriptions {
 
   #end(problem: string): Effect.Effect<void> {
     const message = `${problem}${phrases.subscribe}at another server, from the last position that you received`
-    const failure = new SubscriptionFailed({ reason: "Interrupted", message })
+    const failure = new SubscriptionFailed({ reason: "Interrupted", message, problem })
     const open = [...this.#open]
     return inSlices(() => {
       for (const subscription of open.splice(-endedMax)) {

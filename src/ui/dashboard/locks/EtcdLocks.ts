@@ -17,7 +17,7 @@ interface Found {
 export interface LeaseKeys {
   readonly lease: string
   /**
-   * Missing if the server's answer had no room for the keys, or the server is too old to list them.
+   * Missing if the server's answer had no room for the keys.
    */
   readonly keys?: ReadonlyArray<KeyFields>
 }

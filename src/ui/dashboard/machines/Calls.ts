@@ -35,7 +35,7 @@ export const describeMachine = async (machine: string | undefined): Promise<Desc
     const name = machine ?? (await json<{ machines: ReadonlyArray<{ name: string }> }>(pathOf())).machines[0]?.name
     return name === undefined ? undefined : await json<Description>(pathOf(name))
   } catch (error) {
-    // A leader of version 0.5.0 has no such route. It answers 404, or 403 if the token is limited.
+    // The leader answers 404 for a machine without procedures, and 403 if the token may not see it.
     if ([403, 404].includes(toFailure(error).status)) return undefined
     throw error
   }

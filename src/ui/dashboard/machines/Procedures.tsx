@@ -96,8 +96,7 @@ export const Procedures = ({ machine }: { readonly machine: OwnMachine }): VNode
           ? <p class="notice jobs-line">The procedures can’t be read: {problem.reason}</p>
           : description === undefined && (
             <p class="muted">
-              The leader describes no procedures of this machine. That needs a machine from{" "}
-              <code>Machine.make</code>, and Titan 0.6.0 or later.
+              The leader describes no procedures of this machine. That needs a machine from <code>Machine.make</code>.
             </p>
           )}
       </div>

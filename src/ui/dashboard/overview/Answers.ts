@@ -5,11 +5,10 @@
 import type { ClusterAnswers, Found } from "../../../server/health/ClusterHealth.ts"
 import type { ClusterView, ServerView } from "../../../server/ui/Protocol.ts"
 import { explanation } from "../../../services/errors/Obstacle.ts"
-import { pollObstacle } from "../../../services/errors/ReleasedTexts.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 
 const answerOf = ({ obstacle, problem, status }: ServerView): Found["answer"] => {
-  if (problem !== null) return explanation(problem, obstacle ?? pollObstacle(problem))
+  if (problem !== null) return explanation(problem, obstacle)
   return status === null ? { reason: "has not answered yet", obstacle: "Pending" } : { status }
 }
 

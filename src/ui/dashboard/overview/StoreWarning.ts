@@ -6,8 +6,8 @@ import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"
 
 /**
- * Returns the text that follows the store's size, such as " of 2 GiB". It is empty for servers of
- * earlier versions, which don't report whether there is a limit.
+ * Returns the text that follows the store's size, such as " of 2 GiB". It is empty while the
+ * leader's status is unknown.
  */
 export const describeLimit = ({ leader, servers, store }: ClusterView): string => {
   if (typeof store?.bytesMax === "number") return ` of ${byteSize(store.bytesMax)}`

@@ -48,7 +48,7 @@ const listening = (server: Server) =>
 const asked = [{ command: Uint8Array.of(7), sequenced: undefined }]
 
 describe("a connection with frames", () => {
-  it.live("is not used with a server that has none, such as one of an earlier version", () =>
+  it.live("gives way to a WebSocket if the upgrade to frames is refused", () =>
     Effect.gen(function*() {
       const node = FakeNode.make()
       const protocols: Array<string | undefined> = []

@@ -90,16 +90,12 @@ describe("watch", () => {
       ])
     }))
 
-  it.effect("asks for all values at a server that refuses valuesOf, and for few at the next one", () =>
+  it.effect("fails if a server refuses it, and doesn't try again without valuesOf", () =>
     Effect.gen(function*() {
-      const { asked, client } = scripted(
-        { error: new SubscriptionFailed({ reason: "Refused", message: "the request is no watch" }) },
-        { events: [[started(4), changed(5, [put("a", "1", 5)])]] },
-        { events: [[started(5), changed(6, [put("b", "", 6)])]] }
-      )
-      const changes = yield* collect(Watch.changes(client, "", { valuesOf: [] }), 2)
-      assert.deepStrictEqual(changes.map(shown), ["a@5 5@c1", "b@6 6@c1"])
-      assert.deepStrictEqual(asked.map(({ valuesOf }) => valuesOf), [[], undefined, []])
+      const error = new SubscriptionFailed({ reason: "Refused", message: "the request is no watch" })
+      const { asked, client } = scripted({ error }, { events: [[started(4), changed(5, [put("a", "1", 5)])]] })
+      assert.strictEqual(yield* Effect.flip(collect(Watch.changes(client, "", { valuesOf: [] }), 1)), error)
+      assert.deepStrictEqual(asked.map(({ valuesOf }) => valuesOf), [[]])
     }))
 
   it.effect("refuses a valuesOf that is no short list of prefixes", () =>

@@ -8,7 +8,7 @@ import * as Schema from "effect/Schema"
 import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
 import * as KeyEntries from "../../../../src/services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
-import { countOmissions } from "../../../../src/services/machine/keys/Fingerprints.ts"
+import { countOmissions, Fingerprints, hashOf } from "../../../../src/services/machine/keys/Fingerprints.ts"
 import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedCommands.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
@@ -31,8 +31,11 @@ const pay = (till: Release, more: object = {}) => outcomeOf(call(till, "Pay", { 
 /** Returns the command as a client of 0.6.0 sends it. */
 const wholeOf = (till: Release, payload: object): Uint8Array => {
   const [{ codecs, schemas }] = chainOf(till)
-  const rule = schemas[KeyedCommands.rule] as KeyedCommands.KeyRule
-  return KeyedCommands.sending(codecs.command, schemas.command, rule, "whole").encode({ _tag: "Pay", ...payload })
+  const { keepSeconds, keyOf } = schemas[KeyedCommands.rule] as KeyedCommands.KeyRule
+  const command = { _tag: "Pay", ...payload }
+  const bytes = codecs.command.encode(command)
+  const fingerprint = new Fingerprints(schemas.command, codecs.command).whole(command, bytes)
+  return KeyEntries.keyed(keepSeconds, hashOf(keyOf?.(command as never) ?? ""), fingerprint, bytes)
 }
 
 const sendWhole = (till: Release, payload: object) =>
@@ -269,17 +272,4 @@ describe("a repetition", () => {
       yield* pay(withMap, { items, order: "b" })
       assert.isDefined(Reply.repeatedIn(yield* sendWhole(withMap, { ...a, order: "b", items, currency: "EUR" })))
     }).pipe(running(withMap, 1)))
-
-  it.effect("tries the fingerprint of 0.6.0 at a leader that compares only one", () =>
-    Effect.gen(function*() {
-      const command = { _tag: "Pay", ...a, items, currency: "EUR" }
-      const stored = wholeOf(withMap, command).subarray(0, KeyEntries.markBytes).join()
-      const first = Reply.of(chainOf(withMap)[0].codecs.result, { _tag: "Pay", value: 100 })
-      const propose = (bytes: Uint8Array) =>
-        Effect.succeed(bytes.subarray(0, KeyEntries.markBytes).join() === stored ? first : Reply.keyReused)
-      assert.deepStrictEqual(yield* withMap.on({ propose, read: propose }).propose(command), {
-        _tag: "Pay",
-        value: 100
-      })
-    }))
 })

@@ -3,11 +3,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
-import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { Counter, counter, named } from "../../named-machines/deployments.ts"
-import { TillLive } from "../../procedures/till.ts"
 import { passing, refusalOf, run, serving, take } from "./programs.ts"
 
 const Text: AnySchema = Schema.Struct({ name: Schema.String })
@@ -170,14 +168,5 @@ describe.each([undefined, "orders"])("the refusal of a command for the machine %
     Effect.gen(function*() {
       const { client } = yield* serving(counter(Schema.Struct({ add: Schema.Int.check(Schema.isLessThan(5)) })), name)
       assert.include((yield* refusalOf(Counter.on(client, name).propose({ add: 5 }))).message, "has other checks")
-    }))
-
-  it.effect("names the key at a leader of 0.5.0", () =>
-    Effect.gen(function*() {
-      const reply = passing(() => Effect.succeed(Reply.withoutReason))
-      const { propose } = TillLive.on({ propose: reply, read: reply }, name)
-      const refusal = yield* Effect.flip(propose({ _tag: "Pay", order: "a", cents: 1 }))
-      assert.deepInclude(refusal, unreadable)
-      assert.include(refusal.message, "needs Titan 0.6.0 or later for its idempotency key")
     }))
 })

@@ -8,7 +8,7 @@ import * as PlainMachine from "../../../../src/services/named-machines/PlainMach
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { warnings } from "../../../layers/warnings.ts"
-import { refusalOf, run, serving, take } from "./programs.ts"
+import { passing, refusalOf, run, serving, take } from "./programs.ts"
 
 const shared = {
   result: Schema.Int,
@@ -180,6 +180,18 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
         }
       }
       assert.strictEqual(yield* run(InWords.on(client, name).read()), "1")
+    }))
+
+  it.effect("refuses a command from a client that doesn't check its fields, as before Titan 0.6.0", () =>
+    Effect.gen(function*() {
+      const { client } = yield* begun
+      const withoutFlags = passing((bytes: Uint8Array) => {
+        const flagsAt = Buffer.from(bytes).indexOf("titan as ") + "titan as ".length + 4
+        return client.propose(bytes.with(flagsAt, 0))
+      })
+      const refusal = yield* refusalOf(First.on({ ...client, propose: withoutFlags }, name).propose({ add: 1 }))
+      assert.match(refusal.message, /^not applied: .*upgrade the client to Titan 0\.7\.0 or later/)
+      assert.strictEqual(yield* run(First.on(client, name).read()), 1)
     }))
 
   it.effect("requires the roles of the next version, which may apply a waiting command", () =>

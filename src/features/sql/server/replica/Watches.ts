@@ -80,7 +80,9 @@ const stepOf = (page: Page, table: string, key: bigint): Effect.Effect<Step> => 
 }
 
 const interrupted = (problem: string): Effect.Effect<never, SubscriptionFailed> =>
-  Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: `${problem}${phrases.subscribe}again` }))
+  Effect.fail(
+    new SubscriptionFailed({ reason: "Interrupted", message: `${problem}${phrases.subscribe}again`, problem })
+  )
 
 export class Watches {
   readonly #source: () => Source
