@@ -177,8 +177,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "locks",
     bug: "a program gives up if it starts before the cluster",
     file: attempt,
-    find: ": isPassing(error)\n",
-    replace: ": !isPassing(error)\n",
+    find: "&& isPassing(error)\n",
+    replace: "&& !isPassing(error)\n",
     ...attempts,
     property: /gets its lock and its leadership when the cluster answers/
   },

@@ -129,19 +129,14 @@ export const refusingMs = (circuit: Exclude<Circuit, Closed>, nowMs: number, tim
 
 /** Admits a call, or says why not. */
 export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit, Admitted> => {
-  const { expiresMs, nowMs, state } = present
+  const { nowMs, state } = present
   if (state === undefined) {
     return admitClosed({ ...newCircuit, generation: nextGeneration(present) }, present, times)
   }
   if (state.is === "Closed") return admitClosed(state, present, times)
   const remainingMs = refusingMs(state, nowMs, times)
   if (remainingMs > 0) {
-    if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
-    // An earlier version of Titan doesn't write `probeSinceMs`, and renews its probe without a time
-    // limit. So add the field here. That version preserves the field when it renews, so this
-    // version can tell when another call may probe.
-    const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
-    return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
+    return { result: state.is === "Open" ? { _tag: "Open", remainingMs } : { _tag: "Probing" } }
   }
   const generation = nextGeneration(present)
   const { openForMs, openings } = state

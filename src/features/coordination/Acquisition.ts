@@ -17,11 +17,11 @@ import * as ErrorResponse from "../../services/errors/ErrorResponse.ts"
 import { isPassing, retrying } from "../../services/retries/Retry.ts"
 import { raceFiber } from "./FiberRace.ts"
 import { type Held, hold } from "./HeldLock.ts"
-import { readyMsMax, releaseMsMax } from "./Limits.ts"
+import { releaseMsMax } from "./Limits.ts"
 import type { Request } from "./LockOptions.ts"
 import * as LockSpans from "./LockSpans.ts"
+import type { RequestError } from "./RequestError.ts"
 import { enter, type SharedLease } from "./SharedLeases.ts"
-import { isNotReady, type RequestError } from "./TransientFailures.ts"
 import { Patience } from "./WaitLimit.ts"
 import { awaitDeletion, Place, type View } from "./WaitQueue.ts"
 
@@ -110,8 +110,7 @@ export const repeated = Effect.fnUntraced(function*<A, E extends { readonly _tag
     if (error instanceof PlaceLost || needsNewLease(error)) {
       return !patience.isOver || ++lateAttempts < lateAttemptsMax
     }
-    if (patience.isOver) return false
-    return isNotReady(error) ? patience.nowMs - patience.beganMs < readyMsMax : isPassing(error)
+    return !patience.isOver && isPassing(error)
   }
   return yield* retrying(
     once,

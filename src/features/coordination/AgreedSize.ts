@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { Service } from "../../layers/kv/KeyValueClient.ts"
 import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 import { areMissing } from "./WaitQueue.ts"
 
 /**

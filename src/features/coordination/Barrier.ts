@@ -21,7 +21,7 @@ import { checkSize, sizeConditions, type SizeMismatch, sizeProblem } from "./Agr
 import { type Arrival, type End, Gate } from "./BarrierGate.ts"
 import { partiesMax } from "./Limits.ts"
 import * as Request from "./LockOptions.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 import type { Patience } from "./WaitLimit.ts"
 
 export { SizeMismatch } from "./AgreedSize.ts"

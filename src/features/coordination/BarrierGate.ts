@@ -20,7 +20,7 @@ import type { Entry, Lease, Service } from "../../layers/kv/KeyValueClient.ts"
 import { bootMs } from "../../services/time/BootClock.ts"
 import type { Taken } from "./Acquisition.ts"
 import { barrierGateMs } from "./Limits.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 import type { Patience } from "./WaitLimit.ts"
 import { nextChange } from "./WaitQueue.ts"
 

@@ -11,9 +11,9 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import * as CounterBase from "./CounterBase.ts"
 import { countMax } from "./Limits.ts"
 import { nameProblem } from "./LockOptions.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 
-export type { RequestError } from "./TransientFailures.ts"
+export type { RequestError } from "./RequestError.ts"
 
 /**
  * Numbers that belong to the caller: `first`, `last` and all between them.

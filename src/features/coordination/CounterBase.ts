@@ -12,7 +12,7 @@ import type { Timeline } from "../../layers/kv/full-path/Messages.ts"
 import type * as KeyValueClient from "../../layers/kv/KeyValueClient.ts"
 import * as RestoredId from "../../layers/wire/RestoredId.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 
 /**
  * The first revisions of successive clusters rise by at least 32,768 a second. With this factor, a

@@ -42,9 +42,3 @@ export const countMax = 1e9
 
 /** The longest time for which a call waits for the release of its lock after the work ends. */
 export const releaseMsMax = 1000
-
-/**
- * The time for which a call retries while a new cluster waits for its last server to start. Then it
- * fails with an error that names the servers that are missing or have to be upgraded.
- */
-export const readyMsMax = 30_000

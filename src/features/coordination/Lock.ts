@@ -17,7 +17,7 @@ import { type Standing, standingOf } from "./Contender.ts"
 import { type Held, whileAcquired, whileHeld, whileHolding } from "./HeldLock.ts"
 import * as Request from "./LockOptions.ts"
 import { piped } from "./Piped.ts"
-import type { RequestError } from "./TransientFailures.ts"
+import type { RequestError } from "./RequestError.ts"
 
 export { LockLost } from "../../layers/kv/KeyValueClient.ts"
 export { LockTimeout } from "./Acquisition.ts"

@@ -22,14 +22,14 @@ export class Patience {
   readonly #clock: Clock.Clock
   readonly #waitMs: number
   #warn: Warn | undefined
-  readonly beganMs: number
+  readonly #beganMs: number
 
   /** `name` names the awaited thing, such as a lock, in warnings. `waitMs` may be `Infinity`. */
   constructor(name: string, waitMs: number, clock: Clock.Clock) {
     this.#name = name
     this.#clock = clock
     this.#waitMs = waitMs
-    this.beganMs = this.nowMs
+    this.#beganMs = this.nowMs
   }
 
   get nowMs(): number {
@@ -38,7 +38,7 @@ export class Patience {
 
   /** The time left to wait, in whole milliseconds. It is 0 or negative once the wait is over. */
   get leftMs(): number {
-    return Math.ceil(this.beganMs + this.#waitMs - this.nowMs)
+    return Math.ceil(this.#beganMs + this.#waitMs - this.nowMs)
   }
 
   /** True if the time to wait is used up, so the caller gets a lock only if it is free now. */

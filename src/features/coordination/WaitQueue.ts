@@ -11,8 +11,8 @@ import type { KeyRange, Lease, Service } from "../../layers/kv/KeyValueClient.ts
 import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import { untilAnswered } from "../../services/retries/Retry.ts"
 import type { Request } from "./LockOptions.ts"
+import type { RequestError } from "./RequestError.ts"
 import type { SharedLease } from "./SharedLeases.ts"
-import type { RequestError } from "./TransientFailures.ts"
 
 /** The part of the queue that is ahead of a place, as it was at `revision`. */
 export interface View {

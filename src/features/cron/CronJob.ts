@@ -17,7 +17,7 @@ import { KeyValueClient, type RangeError } from "../../layers/kv/KeyValueClient.
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
-import type { RequestError } from "../coordination/TransientFailures.ts"
+import type { RequestError } from "../coordination/RequestError.ts"
 import * as Decision from "./CronDecision.ts"
 import * as History from "./CronHistory.ts"
 import { claimant } from "./CronLease.ts"

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Lease, Service } from "../../layers/kv/KeyValueClient.ts"
 import { inBackground } from "../coordination/Acquisition.ts"
+import type { RequestError } from "../coordination/RequestError.ts"
 import { enter } from "../coordination/SharedLeases.ts"
-import type { RequestError } from "../coordination/TransientFailures.ts"
 
 export interface Claimant {
   readonly lease: Lease

@@ -133,13 +133,11 @@ describe("a circuit", () => {
       assert.deepStrictEqual(yield* outcomeOf(second, "Success"), { from: "HalfOpen", to: "Closed" })
     }))
 
-  it("limits a probe of version 0.2.0 from the first refusal on", () => {
+  it("admits a call once a stored probe of version 0.2.0 has run out", () => {
     const state: Circuit = { is: "HalfOpen", generation: 5, openings: 1, openForMs: 2000, probeUntilMs: 10_000 }
     const present = { state, expiresMs: hour, nowMs: 0, revision: 9 }
-    const { next, result } = admit(times)(present)
-    assert.strictEqual(result._tag, "Probing")
-    assert.deepStrictEqual(admit(times)({ ...present, ...next, nowMs: 1999 }), { result })
-    assert.strictEqual(admit(times)({ ...present, ...next, nowMs: 2000 }).result._tag, "Admitted")
+    assert.strictEqual(admit(times)({ ...present, nowMs: 9999 }).result._tag, "Probing")
+    assert.strictEqual(admit(times)({ ...present, nowMs: 10_000 }).result._tag, "Admitted")
   })
 
   it.effect("does not record a call that outlasts the circuit's state", () =>

@@ -1,8 +1,6 @@
-/** Programs whose limited tokens meet a cluster or a tokens file that changes. */
+/** Programs whose limited tokens meet a tokens file that changes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
-import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/features/coordination/Lock.ts"
 import { ExpiryLeases } from "../../../src/features/expiring-state/ExpiryLeases.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
@@ -13,19 +11,6 @@ const run = TestCluster.whileTimePasses
 const report = Lock.withLock("report", () => Effect.succeed("done"))
 
 describe("a program with a limited token", () => {
-  it.effect("waits with its lock for the last server of a new cluster", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.make({ size: 3, seed: 1 })
-      const [late = ""] = cluster.ids
-      yield* cluster.crash(late)
-      const { store } = yield* clientOf(cluster, () => holderOf("shop", "lock:report"))
-      const locking = yield* Effect.forkChild(as(store)(report))
-      yield* TestClock.adjust("5 seconds")
-      assert.isUndefined(locking.pollUnsafe())
-      yield* cluster.restart(late)
-      assert.strictEqual(yield* run(Fiber.join(locking)), "done")
-    }))
-
   it.effect("grants new leases for locks and expiring keys when its token gets another name", () =>
     Effect.gen(function*() {
       let holder = holderOf("shop", "lock:report", "shop/")
