@@ -25,6 +25,7 @@ import { defaultOf } from "../services/options/MemoryLimits.ts"
 import { StateMachine } from "../services/StateMachine.ts"
 import { databaseOf } from "../services/status/MachineStatus.ts"
 import * as ByteSize from "../support/ByteSize.ts"
+import * as OldWorkers from "./queue/server/OldWorkers.ts"
 import { queues } from "./queue/server/QueueExtension.ts"
 
 export type { Machines } from "../layers/kv/machine/NamedLayers.ts"
@@ -79,7 +80,8 @@ const makeStore = (limits: Limits, context: Context.Context<never>): StateMachin
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
   const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)
   const store = new LocalStore(historyBytesMax, storeBytesMax, quotas?.counted)
-  return Machine.make(store, queues, storeBytesMax, context, quotas)
+  const machine = Machine.make(store, queues, storeBytesMax, context, quotas)
+  return { ...machine, nodeHooks: { ...machine.nodeHooks, refusalOf: OldWorkers.refusalOf } }
 }
 
 /**
