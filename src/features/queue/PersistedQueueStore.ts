@@ -23,11 +23,10 @@ import * as Spans from "./client/JobSpans.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
 import { cleanup } from "./client/managing/RetryAndRemove.ts"
 import { toMs } from "./client/OptionChecks.ts"
-import { makeKeys, QueueClient } from "./client/QueueClient.ts"
+import { QueueClient } from "./client/QueueClient.ts"
 import { delayed, explain, jittered, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
 import { QueueWorker } from "./client/working/QueueWorker.ts"
 import { backoffDefault } from "./model/Limits.ts"
-import { keysOf } from "./model/QueueKeys.ts"
 import { textOf, wholeAttempts } from "./model/QueueRecords.ts"
 
 /**
@@ -92,13 +91,13 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   const store = yield* KeyValueClient.KeyValueClient
   const clock = new LeaderClock(store, yield* Clock.Clock)
   const workers = yield* RcMap.make({
-    lookup: (name: string) => QueueWorker.make(new QueueClient(store, clock, keysOf(name)), { ttl }),
+    lookup: (name: string) =>
+      Effect.flatMap(QueueClient.make(store, clock, name), (queue) => QueueWorker.make(queue, { ttl })),
     idleTimeToLive: "30 seconds"
   })
   const take = (options: TakeOptions): ReturnType<PersistedQueueStore["Service"]["take"]> =>
     Effect.uninterruptibleMask(Effect.fnUntraced(function*(restore) {
-      yield* Effect.mapError(makeKeys(options.name), toError("no job was taken"))
-      const worker = yield* RcMap.get(workers, options.name)
+      const worker = yield* Effect.mapError(RcMap.get(workers, options.name), toError("no job was taken"))
       for (;;) {
         const job = yield* worker.jobs.take(wholeAttempts(options.maxAttempts), restore)
         const element = Result.try(() => Adder.parsePayload(textOf(job.payload)))
@@ -131,7 +130,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   return PersistedQueueStore.of({
     offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
       Effect.gen(function*() {
-        const queue = new QueueClient(store, clock, yield* makeKeys(name))
+        const queue = yield* QueueClient.make(store, clock, name)
         const payload = JSON.stringify(element) ?? ""
         const delayMs = delay && toMs(delay)
         const job = { id: id.toWellFormed(), payload, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }

@@ -1,7 +1,7 @@
 /**
  * Job queues on a cluster in simulated time.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -11,9 +11,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../src/features/queue/JobQueue.ts"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startQueues as start } from "./QueueProcesses.ts"
-
-const it = alsoAtLevels(2)
+import { inBackground, startQueues as start } from "./QueueProcesses.ts"
 
 describe("a job queue", () => {
   it.effect("runs jobs by their priority, and otherwise in their order", () =>

@@ -2,7 +2,7 @@
  * The guarantees that the memory, Redis and SQL stores of `PersistedQueue` give, on a cluster in
  * simulated time.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,9 +10,7 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startCluster } from "./QueueProcesses.ts"
-
-const it = alsoAtLevels(2, 1)
+import { inBackground, startCluster } from "./QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -1,7 +1,7 @@
 /**
  * Queues whose workers and servers fail.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -12,9 +12,7 @@ import * as Queue from "../../../src/features/queue/PersistedQueueStore.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { warnings } from "../../layers/warnings.ts"
 import { cuttable } from "../coordination/programs.ts"
-import { alsoAtLevelsTagged, fill, inBackground, startCluster, startProgram } from "./QueueProcesses.ts"
-
-const it = alsoAtLevelsTagged("long/upgrades", 2)
+import { fill, inBackground, startCluster, startProgram } from "./QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -1,5 +1,5 @@
 /**
- * Queues whose cluster is recovered, upgraded or protected by tokens.
+ * Queues whose cluster is recovered, or protected by tokens.
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -16,13 +16,10 @@ import { roleFor } from "../../../src/services/machine/interface/RequiredRoles.t
 import { subscribe } from "../../../src/services/RaftClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { all, bytes, make, put, write } from "../../layers/kv/store/coordinated.ts"
-import { inBackground, queueOver, startCluster, storeUpTo } from "./QueueProcesses.ts"
+import { inBackground, queueOver, startCluster } from "./QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 const keys = keysOf("jobs")
-
-const startAt = (level: () => number) =>
-  Effect.tap(TestCluster.make({ size: 1, stateMachine: storeUpTo(level), seed: 1 }), TestClock.adjust("2 seconds"))
 
 it("the subscription of a worker needs the role write, because it replaces an earlier one", () => {
   const requests = [deliveryRequest.encode({ queue: "jobs", worker: "w" }), watchRequest.encode({ keys: all })]
@@ -61,40 +58,3 @@ it.effect("a worker whose lease is gone takes another one before its next renewa
     yield* TestClock.adjust("3 seconds")
     assert.deepStrictEqual(done, ["a"])
   }))
-
-it.effect("a program adds a flow as soon as the servers can", () =>
-  Effect.gen(function*() {
-    let level = 2
-    const cluster = yield* startAt(() => level)
-    const queue = yield* queueOver(cluster.client)
-    const add = whileTimePasses(queue.add("parent", { children: [{ payload: "child" }] }))
-    assert.include((yield* Effect.flip(add)).message, "feature level 3")
-    level = 3
-    for (const id of cluster.ids) yield* Effect.andThen(cluster.crash(id), cluster.restart(id))
-    yield* TestClock.adjust("2 seconds")
-    assert.isTrue((yield* add).isNew)
-  }))
-
-it.effect(
-  "below level 3, a worker runs many due jobs without a pause or a transaction for each",
-  () =>
-    Effect.gen(function*() {
-      const cluster = yield* startAt(() => 2)
-      let writes = 0
-      let done = 0
-      const queue = yield* queueOver({
-        ...cluster.client,
-        propose: (one) => {
-          writes++
-          return cluster.client.propose(one)
-        }
-      })
-      yield* whileTimePasses(queue.addMany(Array.from({ length: 64 }, () => ({ payload: "", delay: 1 }))))
-      writes = 0
-      yield* inBackground(queue.work(() => Effect.sync(() => void done++)))
-      yield* TestClock.adjust("2 seconds")
-      assert.strictEqual(done, 64)
-      assert.isBelow(writes, 64)
-    }),
-  { tags: "slow" }
-)

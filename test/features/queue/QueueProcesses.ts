@@ -1,7 +1,6 @@
 /**
  * Programs that share a queue, on a cluster in simulated time.
  */
-import { it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -9,18 +8,13 @@ import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import type * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
-import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import * as JobQueue from "../../../src/features/queue/JobQueue.ts"
 import * as Queue from "../../../src/features/queue/PersistedQueueStore.ts"
-import { codecs, decoded } from "../../../src/layers/kv/full-path/Messages.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
-import { unreadable } from "../../../src/services/machine/encoding/Reply.ts"
 import { type RaftClient, subscribe } from "../../../src/services/RaftClient.ts"
-import { StateMachine } from "../../../src/services/StateMachine.ts"
-import { levelMax } from "../../../src/support/Features.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 type Services = PersistedQueue.PersistedQueueFactory | PersistedQueue.PersistedQueueStore
@@ -95,57 +89,26 @@ export const startProgram = (client: RaftClient["Service"], link = new Link()) =
     Effect.map((context) => new Program(context, link))
   )
 
-/** The highest feature level of the servers that a test starts. */
-const Level = Context.Reference("test/queues/Level", { defaultValue: () => levelMax })
-
-/**
- * Returns an `it` whose tests also run with servers of these earlier feature levels, for which the
- * client executes the rules of queues.
- */
-export const alsoAtLevels = (...levels: ReadonlyArray<number>) => alsoAtLevelsTagged("slow", ...levels)
-
-/** Like `alsoAtLevels`, with `tags` for the tests at the earlier levels. */
-export const alsoAtLevelsTagged = (tags: string, ...levels: ReadonlyArray<number>) => ({
-  effect: <E>(title: string, test: () => Effect.Effect<void, E, Scope.Scope>): void => {
-    it.effect(title, test)
-    for (const level of levels) {
-      it.effect(`${title} (level ${level})`, () => Effect.provideService(test(), Level, level), { tags })
-    }
-  }
-})
-
-/** Returns the store of servers that ask `level` at their start for their highest level. */
-export const storeUpTo = (level: () => number, limits: KeyValueStore.Limits = {}): Layer.Layer<StateMachine> =>
-  Layer.effect(
-    StateMachine,
-    Effect.map(StateMachine, (machine) => {
-      const { levels, query } = machine
-      if (levels === undefined || level() === levelMax) return machine
-      return StateMachine.of({
-        ...machine,
-        levels: { ...levels, supported: level() },
-        query: (bytes) => decoded(codecs.query, bytes)?._tag === "FindJob" ? Effect.succeed(unreadable) : query(bytes)
-      })
-    })
-  ).pipe(Layer.provide(KeyValueStore.layerWithLimits(limits)), Layer.fresh)
-
 export interface ClusterOptions extends KeyValueStore.Limits {
-  /** One server simulates long times faster. Default: 3, and 1 at earlier levels. */
+  /** One server simulates long times faster. Default: 3. */
   readonly size?: number
 }
 
 /** Starts a cluster. Its programs end with the test. */
-export const startCluster = Effect.fnUntraced(function*(seed: number = 1, { size, ...limits }: ClusterOptions = {}) {
-  const level = yield* Level
-  const stateMachine = storeUpTo(() => level, limits)
-  const cluster = yield* TestCluster.make({ size: size ?? (level === levelMax ? 3 : 1), stateMachine, seed })
-  yield* TestClock.adjust("2 seconds")
-  const store = KeyValueClient.make(cluster.client)
-  const program = TestCluster.whileTimePasses(Effect.suspend(() => startProgram(cluster.client)))
-  const run = <A, E>(effect: Effect.Effect<A, E, KeyValueClient.KeyValueClient>) =>
-    TestCluster.whileTimePasses(Effect.provideService(effect, KeyValueClient.KeyValueClient, store))
-  return { cluster, store, program, run }
-})
+export const startCluster = Effect.fnUntraced(
+  function*(seed: number = 1, { size = 3, ...limits }: ClusterOptions = {}) {
+    // A test cluster limits values like a server if it recognizes the store's layer. It doesn't
+    // recognize a fresh copy, so that tests can reach the queue's own limits.
+    const stateMachine = Layer.fresh(KeyValueStore.layerWithLimits(limits))
+    const cluster = yield* TestCluster.make({ size, stateMachine, seed })
+    yield* TestClock.adjust("2 seconds")
+    const store = KeyValueClient.make(cluster.client)
+    const program = TestCluster.whileTimePasses(Effect.suspend(() => startProgram(cluster.client)))
+    const run = <A, E>(effect: Effect.Effect<A, E, KeyValueClient.KeyValueClient>) =>
+      TestCluster.whileTimePasses(Effect.provideService(effect, KeyValueClient.KeyValueClient, store))
+    return { cluster, store, program, run }
+  }
+)
 
 /** Starts a cluster. Each queue belongs to a program of its own. */
 export const startQueuesWith = Effect.fnUntraced(function*(given: ClusterOptions) {

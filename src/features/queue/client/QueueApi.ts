@@ -33,7 +33,7 @@ import * as Removal from "./managing/DrainAndDelete.ts"
 import { restart } from "./managing/Restart.ts"
 import { cancel, changeOne } from "./managing/RetryAndRemove.ts"
 import { nameProblem, namesOf, overriding, problem, shortTextProblem, toStoredOptions } from "./OptionChecks.ts"
-import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
+import { QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { releasedRules } from "./steps/legacy/ReleasedRules.ts"
 import { retry, retryFailed, retryStep } from "./steps/Reopening.ts"
 import { type RunRules, strictRules } from "./steps/RunRules.ts"
@@ -268,10 +268,7 @@ const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<strin
 /** The formats for payloads and results that are JSON text already. */
 export const asText: Work.Formats<string, string> = { payload: unchanged, result: unchanged }
 
-/**
- * Removes the line breaks from JSON text, because workers of earlier versions read a payload only
- * up to the first one. The value stays the same, since line breaks occur only between tokens.
- */
+/** Removes the line breaks from JSON text. The value stays the same, since they occur only between tokens. */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
 /**
@@ -436,7 +433,7 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
     delete: (options) => guard(Removal.deleteQueue(queue, options)),
     counts: Lookup.counts(store, keys, Lookup.prefixes(keys, "waiting", true)),
     pause: guard(Effect.asVoid(store.put(keys.paused, ""))),
-    resume: guard(Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle })))),
+    resume: guard(Effect.asVoid(run(store, Txn.delete(keys.paused)))),
     events: Events.events(store, keys)
   }
 }
@@ -460,6 +457,6 @@ export const makeWith = <A, B>(
     yield* refuseIf(
       Arguments.options(options) ?? KnownOptions.problem(options, optionNames, "a queue") ?? valueProblem(options)
     )
-    const keys = yield* makeKeys(options.name)
-    return queueOf(new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
+    const queue = yield* QueueClient.make(store, new LeaderClock(store, yield* Clock.Clock), options.name)
+    return queueOf(queue, formats, options)
   })

@@ -1,21 +1,18 @@
 /** A program's access to one queue: its keys, the leader's clock, and the sending of commands. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { toEntry } from "../../../layers/kv/client/KeyRange.ts"
-import { isTooNew } from "../../../layers/kv/client/LeaseTimelines.ts"
 import { connection, direct, expecting, malformed } from "../../../layers/kv/client/StoreAccess.ts"
 import { byteKey } from "../../../layers/kv/client/StoreArguments.ts"
 import * as Txn from "../../../layers/kv/client/Txn.ts"
-import type { StoreQuery } from "../../../layers/kv/full-path/Messages.ts"
+import type { StoreQuery, StoreResult } from "../../../layers/kv/full-path/Messages.ts"
 import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
-import { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
+import type { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
-import { Malformed } from "../../../services/StateMachine.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
-import { firstLevel } from "../../../support/Features.ts"
-import { type CommandWithJobs, deliveries, deliveryRequest, protocol } from "../model/JobCodecs.ts"
+import { deliveries, deliveryRequest, protocol } from "../model/JobCodecs.ts"
 import {
   type Action,
   type Bulk,
@@ -24,7 +21,6 @@ import {
   isExplanation,
   isStuck,
   type JobPlace,
-  levelOf,
   type NewJob
 } from "../model/JobCommands.ts"
 import { decodeResult, type ResultOf } from "../model/JobResults.ts"
@@ -33,8 +29,6 @@ import { decodeHeader } from "../model/QueueRecords.ts"
 import { Moves } from "../model/rules/JobMoves.ts"
 import { withoutStuck } from "../model/StuckJobs.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import * as Fallback from "./legacy/OldServerFallback.ts"
-import { type ServerLevel, serverLevelOf } from "./ServerLevel.ts"
 
 /**
  * The errors of a request to the store.
@@ -94,13 +88,13 @@ export const operationsOf = (
 ) => {
   const operations: Array<Txn.Operation<unknown>> = []
   const writer = {
+    // Use the first rules, so that a job which has crashed its worker gets an ordinary place again.
+    level: 0,
     put: (key: string, value: string | Uint8Array) => void operations.push(Txn.put(key, value)),
     delete: (key: string) => void operations.push(Txn.delete(key))
   }
-  const moves = new Moves(writer, keys, revision, TestHooks.of(store).serial())
-  move(moves)
-  // Workers of earlier versions wake only when their keys below `idle` are deleted.
-  return moves.waiting === 0 ? operations : [...operations, Txn.delete({ prefix: keys.idle })]
+  move(new Moves(writer, keys, revision, TestHooks.of(store).serial()))
+  return operations
 }
 
 /** Returns true if the store or a quota is full. */
@@ -112,68 +106,60 @@ export const isFull = (error: RequestError): boolean => error._tag === "DiskFull
 export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
 
 /**
- * Returns true if the error may mean that the servers are too old for a command. If the client's
- * token has limited rights, old servers refuse an unknown command as `Unauthorized`.
+ * Returns the connection behind a store. Queues need it, because the store's own methods can't send
+ * their commands.
  */
-const lacksLevel = (error: RequestError): boolean => isTooNew(error) || error._tag === "Unauthorized"
-
-const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
-  Reflect.get(store, connection)
+const connectionOf = (
+  store: KeyValueClient.Service
+): Effect.Effect<RaftClient.RaftClient["Service"], Malformed> => {
+  const client: RaftClient.RaftClient["Service"] | undefined = Reflect.get(store, connection)
+  return client === undefined
+    ? Effect.fail(malformed(
+      "a queue needs a store from KeyValueClient.make or KeyValueClient.layer; "
+        + "to replace some of its methods, copy the others with { ...store }"
+    ))
+    : Effect.succeed(client)
+}
 
 /**
  * Runs a query that looks up a job's key. Returns the entry, and the revision of the read. Returns
- * `undefined` if there is no such key, or if the servers are too old for the query.
+ * `undefined` if there is no such key.
  */
 export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { readonly _tag: "FindJob" | "JobEnd" }) =>
   Effect.gen(function*() {
-    const client = clientOf(store)
-    if (client === undefined) return undefined
-    const { result, revision } = yield* direct(client).read(query, ["Done"])
+    const { result, revision } = yield* direct(yield* connectionOf(store)).read(query, ["Done"])
     const [item] = result._tag === "Got" ? result.items : []
     return item && { entry: toEntry(item), at: revision }
-  }).pipe(Effect.catchIf(isTooNew, () => Effect.undefined))
+  })
 
-/** After the servers refuse a command as too new, the client waits this long to try them again. */
-export const upgradeMs = 5000
+const commandsOn = (client: RaftClient.RaftClient["Service"]) => protocol.on(client)
 
-/**
- * Commands that test whether the servers have a feature level. Each changes nothing, and servers
- * below its level refuse it.
- */
-const probes = {
-  [firstLevel.bulkChanges]: (queue: QueueClient) =>
-    queue.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
-  [firstLevel.cancellation]: (queue: QueueClient) => queue.sendCancel({ place: "", revision: 0 })
-}
+type ReplyTag = "Jobs" | "ChangedJobs"
+type Reply<T extends ReplyTag> = Extract<StoreResult, { readonly _tag: T }>
 
 export class QueueClient {
   readonly store: KeyValueClient.Service
   readonly clock: LeaderClock
   readonly keys: QueueKeys
-  readonly #commands: ReturnType<typeof commandsOf>
-  readonly #serverLevel: ServerLevel
-  readonly #inOrder = Semaphore.makeUnsafe(1)
-  /**
-   * Counts the commands that this program has tried to execute itself, as transactions, because the
-   * servers are too old to execute them.
-   */
-  fallbacks = 0
-  /**
-   * After the servers have refused the details of an error, the client sends none until this time.
-   */
-  #unexplainedUntilMs = -Infinity
+  readonly #connection: RaftClient.RaftClient["Service"]
+  readonly #commands: ReturnType<typeof commandsOn>
 
-  constructor(store: KeyValueClient.Service, clock: LeaderClock, keys: QueueKeys) {
+  private constructor(
+    store: KeyValueClient.Service,
+    client: RaftClient.RaftClient["Service"],
+    clock: LeaderClock,
+    keys: QueueKeys
+  ) {
     this.store = store
     this.clock = clock
     this.keys = keys
-    this.#commands = commandsOf(store)
-    this.#serverLevel = serverLevelOf(store)
+    this.#connection = client
+    this.#commands = commandsOn(client)
   }
 
-  /** True while this program executes commands itself, because the servers can't. */
-  get isFallingBack(): boolean {
-    return this.#commands === undefined || this.#serverLevel.fallbackUntilMs !== undefined
+  /** Fails if the name is invalid, or if the store has no connection. */
+  static make(store: KeyValueClient.Service, clock: LeaderClock, name: string): Effect.Effect<QueueClient, Malformed> {
+    return Effect.zipWith(connectionOf(store), makeKeys(name), (client, keys) => new this(store, client, clock, keys))
   }
 
   /** Returns true if the queue has a job or a record with each of these ids. */
@@ -199,164 +185,69 @@ export class QueueClient {
     })
   }
 
-  /**
-   * Sends a command to the servers. If their feature level is too low for it, falls back to
-   * executing it in this client (`OldServerFallback.ts`).
-   */
+  /** Sends a command to the servers. */
   send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
-    const executed = action._tag === "Work" ? this.#executeWork(action) : this.#execute(action)
-    return Effect.map(executed, (flags) => decodeResult(action, flags) as ResultOf<A>)
+    const sent = action._tag === "Work" ? this.#sendWork(action) : this.#propose(action, "Jobs")
+    return Effect.map(sent, ({ flags }) => decodeResult(action, flags) as ResultOf<A>)
   }
 
-  #toCommand(action: Action, nowMs: number) {
-    return { _tag: "Jobs", queue: this.keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
+  #proposeAt<T extends ReplyTag>(nowMs: number, action: Action, expected: T): Effect.Effect<Reply<T>, RequestError> {
+    const command = { _tag: "Jobs", queue: this.keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
+    return Effect.flatMap(this.#commands.propose(command), (result) => expecting(result, [expected]))
+  }
+
+  #propose<T extends ReplyTag>(action: Action, expected: T): Effect.Effect<Reply<T>, RequestError> {
+    return Effect.flatMap(this.clock.nowMs, (nowMs) => this.#proposeAt(nowMs, action, expected))
   }
 
   /**
-   * Sends a worker's `Work` command, which reports how attempts have ended. If the servers are too
-   * old or the store is full, it sends a simpler report: stuck jobs (whose history doesn't match
-   * the handler) are reported as delayed, and the details of errors are left out.
+   * Sends a worker's `Work` command, which reports how attempts have ended. If the store is full, it
+   * sends a smaller report: stuck jobs (whose history doesn't match the handler) are reported as
+   * delayed, and the details of errors are left out.
    */
-  #executeWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+  #sendWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<Reply<"Jobs">, RequestError> {
     const { ends } = work
+    const sent = this.#propose(work, "Jobs")
     if (ends.some(isStuck)) {
-      return Effect.flatMap(this.clock.nowMs, (nowMs) => {
-        const delay = () => this.#executeWork({ ...work, ends: ends.map((end) => withoutStuck(end, nowMs)) })
-        if (this.#commands === undefined) return delay()
-        const sent = Effect.map(this.#commands(this.#toCommand(work, nowMs), ["Jobs"]), ({ flags }) => flags)
-        return Effect.catchIf(sent, (error) => lacksLevel(error) || isRefused(error), delay)
-      })
+      const asDelayed = (nowMs: number) =>
+        this.#sendWork({ ...work, ends: ends.map((end) => withoutStuck(end, nowMs)) })
+      return Effect.catchIf(sent, isRefused, () => Effect.flatMap(this.clock.nowMs, asDelayed))
     }
-    return ends.some(isExplanation)
-      ? this.#executeExplained(work, this.#execute({ ...work, ends: ends.filter((end) => !isExplanation(end)) }))
-      : this.#execute(work)
+    if (!ends.some(isExplanation)) return sent
+    return Effect.catchIf(
+      sent,
+      isRefused,
+      () => this.#sendWork({ ...work, ends: ends.filter((end) => !isExplanation(end)) })
+    )
   }
 
-  /**
-   * Reports ended attempts together with the details of their errors. If the store is full, or the
-   * servers are below feature level 4, it runs `without` instead, which leaves the details out.
-   */
-  #executeExplained(action: Action, without: Effect.Effect<ReadonlyArray<boolean>, RequestError>) {
-    const { clock } = this
-    const commands = this.#commands
-    if (commands === undefined || clock.elapsedMs < this.#unexplainedUntilMs) return without
-    const sent = Effect.flatMap(clock.nowMs, (nowMs) => commands(this.#toCommand(action, nowMs), ["Jobs"]))
-    return Effect.catch(Effect.map(sent, ({ flags }) => flags), (error) => {
-      if (lacksLevel(error)) this.#unexplainedUntilMs = clock.elapsedMs + upgradeMs
-      return lacksLevel(error) || isRefused(error) ? without : Effect.fail(error)
-    })
+  /** Lets the servers retry or remove many jobs. */
+  sendBulk(bulk: Bulk): Effect.Effect<BulkResult, RequestError> {
+    return this.#proposeAt(0, { _tag: "Bulk", ...bulk }, "ChangedJobs")
   }
 
-  #execute(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
-    const { clock, keys, store } = this
-    return Effect.flatMap(clock.nowMs, (nowMs) => {
-      const command = this.#toCommand(action, nowMs)
-      const here = () =>
-        this.#inOrder.withPermit(
-          Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
-        )
-      // After the servers refused a command as too new, execute commands in this client for a
-      // while, without trying the servers. Flows and steps are always sent, because only servers
-      // can execute them.
-      const isTooSoon = clock.elapsedMs < (this.#serverLevel.fallbackUntilMs ?? -Infinity)
-        && action._tag !== "Flow" && levelOf(action) <= firstLevel.queueCommands
-      if (this.#commands === undefined || isTooSoon) return here()
-      const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => {
-        this.#serverLevel.fallbackUntilMs = undefined
-        return flags
-      })
-      return Effect.catchIf(sent, isTooNew, () => {
-        this.#serverLevel.fallbackUntilMs = clock.elapsedMs + upgradeMs
-        return here()
-      })
-    })
-  }
-
-  /** Lets the servers retry or remove many jobs. Returns `undefined` below feature level 4. */
-  sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
-    return this.#sendIfKnown({ _tag: "Bulk", ...bulk }, 0)
-  }
-
-  /** Lets the servers cancel a job. Returns `undefined` below feature level 5. */
-  sendCancel(cancellation: JobPlace): Effect.Effect<BulkResult | undefined, RequestError> {
-    return Effect.flatMap(this.clock.nowMs, (nowMs) => this.#sendIfKnown({ _tag: "Cancel", ...cancellation }, nowMs))
+  sendCancel(place: JobPlace): Effect.Effect<BulkResult, RequestError> {
+    return this.#propose({ _tag: "Cancel", ...place }, "ChangedJobs")
   }
 
   sendRestart(place: JobPlace): Effect.Effect<BulkResult, RequestError> {
-    return this.clock.nowMs.pipe(
-      Effect.flatMap((nowMs) => this.#sendIfKnown({ _tag: "Restart", ...place }, nowMs)),
-      Effect.flatMap((result) => result ? Effect.succeed(result) : this.#tooNew("restarts", firstLevel.restarts))
-    )
-  }
-
-  #sendIfKnown(action: Action, nowMs: number): Effect.Effect<BulkResult | undefined, RequestError> {
-    const command = this.#toCommand(action, nowMs)
-    return Effect.catchIf(
-      this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined,
-      lacksLevel,
-      () => Effect.undefined
-    )
-  }
-
-  /**
-   * Fails if the servers are below the feature level `level`. Such servers would ignore the feature
-   * or leave its keys behind. `what` names the feature in the error message.
-   */
-  requireLevel(level: keyof typeof probes, what: string): Effect.Effect<void, RequestError> {
-    const known = this.#serverLevel
-    if (known.atLeast >= level) return Effect.void
-    return Effect.flatMap(probes[level](this), (result) => {
-      if (result === undefined) return this.#tooNew(what, level)
-      known.atLeast = Math.max(known.atLeast, level)
-      return Effect.void
-    })
-  }
-
-  #tooNew(what: string, level: number): Effect.Effect<never, RequestError> {
-    const advice = "upgrade all servers of the cluster, and try again"
-    const message = `not applied: ${what} need feature level ${level}; ${advice}`
-    // Old servers refuse an unknown command as `Unauthorized`, but the token may also really lack
-    // the right. To tell these cases apart, add an empty list of jobs: old servers accept that,
-    // unless the token lacks the right.
-    return Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
+    return this.#propose({ _tag: "Restart", ...place }, "ChangedJobs")
   }
 
   /**
    * Sends a message or a debounced job. Returns the id of the job, if that exists, and whether the
    * message or job is new.
    */
-  readonly sendAbout = Effect.fnUntraced(
-    function*(this: QueueClient, action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }) {
-      if (action._tag === "SendWithKey") yield* this.requireLevel(firstLevel.messageQueues, "messages with a key")
-      else if (action._tag === "Send") yield* this.requireLevel(firstLevel.messages, "messages")
-      else yield* this.requireLevel(firstLevel.debouncedJobs, "debounced jobs")
-      const command = this.#toCommand(action, yield* this.clock.nowMs)
-      const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
-      return { id: result?.last, isNew: result?.count === 1 }
-    }
-  )
-
-  /**
-   * Subscribes to the leader's deliveries of jobs to a worker. Servers below feature level 3 refuse
-   * the subscription.
-   */
-  deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {
-    const client = clientOf(this.store)
-    if (client === undefined) {
-      return Stream.fail(new SubscriptionFailed({ reason: "Refused", message: "no connection" }))
-    }
-    const request = deliveryRequest.encode({ queue: this.keys.name, worker })
-    return Stream.map(RaftClient.subscribe(client, request, { atLeader: true }), (message) => {
-      this.#serverLevel.fallbackUntilMs = undefined
-      return deliveries.decode(message)
-    })
+  sendAbout(
+    action: Action & { _tag: "Send" | "SendWithKey" | "Debounce" }
+  ): Effect.Effect<{ readonly id: string | undefined; readonly isNew: boolean }, RequestError> {
+    return Effect.map(this.#propose(action, "ChangedJobs"), ({ count, last }) => ({ id: last, isNew: count === 1 }))
   }
-}
 
-const commandsOf = (store: KeyValueClient.Service) => {
-  const client = clientOf(store)
-  if (client === undefined) return undefined
-  const { propose } = protocol.on(client)
-  return <T extends "Jobs" | "ChangedJobs">(command: CommandWithJobs, expected: ReadonlyArray<T>) =>
-    Effect.flatMap(propose(command), (result) => expecting(result, expected))
+  /** Subscribes to the leader's deliveries of jobs to a worker. */
+  deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {
+    const request = deliveryRequest.encode({ queue: this.keys.name, worker })
+    const messages = RaftClient.subscribe(this.#connection, request, { atLeader: true })
+    return Stream.map(messages, (message) => deliveries.decode(message))
+  }
 }

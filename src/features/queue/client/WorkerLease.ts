@@ -6,6 +6,7 @@
  * did the same would lose all its jobs in every long outage. If the lease does expire, the worker
  * takes a new one, keeps its name, and keeps the jobs that no other worker has taken over.
  */
+import * as Array from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -18,16 +19,14 @@ import type * as KeyValueClient from "../../../layers/kv/KeyValueClient.ts"
 import * as FailureLog from "../../../services/observation/FailureLog.ts"
 import * as Backoff from "../../../services/time/Backoff.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { hostOf, programLabel } from "../../coordination/ProgramLabel.ts"
 import type { DispatchedJob } from "../model/JobCommands.ts"
 import type { Limit, WorkOptions } from "../model/JobOptions.ts"
-import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
-import { readsHistories } from "../model/QueueKeys.ts"
+import { ttlMsDefault } from "../model/Limits.ts"
+import { readsHistories, splitKey } from "../model/QueueKeys.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
-import { inOrder, keysToCheck } from "./legacy/OldServerFallback.ts"
 import { toMs } from "./OptionChecks.ts"
-import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueClient.ts"
+import { isRefused, type QueueClient, revisionNow, run } from "./QueueClient.ts"
 
 /** The part of a worker that holds its jobs. */
 export interface Holder {
@@ -48,8 +47,24 @@ const rateName = ({ jobs, per }: Limit): string => `${jobs}-${Math.ceil(toMs(per
 /** The fraction of a lease's `ttl` for which the worker relies on it, even if clocks differ. */
 const certainPart = 0.8
 
-/** The polling interval for old servers, which neither wake workers nor move due jobs. */
-const lookMs = 250
+/**
+ * Sorts a worker's jobs into the order in which they waited. For jobs that it got in the same
+ * revision, it reads that order from the store's history.
+ */
+const inOrder = ({ keys: { waiting }, store }: QueueClient, jobs: ReadonlyArray<DispatchedJob>) => {
+  const sort = Effect.fnUntraced(
+    function*(some: Array.NonEmptyArray<DispatchedJob>): Effect.fn.Return<ReadonlyArray<DispatchedJob>> {
+      if (some.length === 1) return some
+      const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
+      const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
+      const ids = items.map(({ key }) => splitKey(waiting, key).id)
+      return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
+    }
+  )
+  const groups = Object.values(Array.groupBy(jobs, ({ revision }) => String(revision)))
+  const sorted = Effect.forEach(groups.toSorted(([a], [b]) => a.revision - b.revision), sort, { concurrency: 16 })
+  return Effect.map(sorted, (lists): ReadonlyArray<DispatchedJob> => lists.flat())
+}
 
 /** Repeats an effect for ever. Its pauses grow while it fails. */
 const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>): Effect.fn.Return<never> {
@@ -85,9 +100,7 @@ export class WorkerLease {
    * second time.
    */
   #known: Set<string> | undefined
-  #isPolling = false
   #hasBegun = false
-  #fallbacks = 0
   /** The name of the worker, once it has joined. */
   id: string | undefined
   canReceive = false
@@ -171,17 +184,12 @@ export class WorkerLease {
     const label = this.#options.label ?? (yield* programLabel)
     const options = { lease: this.#leaseId }
     this.#isUnknown.closeUnsafe()
-    this.canReceive = this.#isPolling = this.#hasBegun = false
-    this.#fallbacks = this.#queue.fallbacks
+    this.canReceive = this.#hasBegun = false
     const { name, pid } = hostOf(store)
     const host = Txn.put(keys.hostOf(id), encodeHost(pid, name), options)
-    // Servers of a lower level would ignore these limits.
-    if (this.#options.groupRate ?? this.#options.totalConcurrency) {
-      yield* this.#queue.requireLevel(firstLevel.groupRates, "workers with groupRate or totalConcurrency")
-    }
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
-    // Servers of an earlier version refuse every put while the store is full. A worker that has
-    // already joined ignores that, because finishing jobs is what makes room.
+    // A full store or quota can refuse these puts. A worker that has already joined ignores that,
+    // because finishing jobs is what makes room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
     this.#hasJoined = true
     this.id = id
@@ -199,50 +207,18 @@ export class WorkerLease {
       this.#holder.receive(id, fresh)
       if (isWoken) this.#holder.ask()
       return Effect.succeed(true)
-    }).pipe(
-      Effect.catchTag(
-        "SubscriptionFailed",
-        (error) =>
-          this.#hasBegun
-            ? Effect.void
-            : Effect.timeoutOption(this.#poll, upgradeMs).pipe(Effect.andThen(error.canRetry ? error : Effect.void))
-      )
-    )
+    }).pipe(Effect.catchTag("SubscriptionFailed", (error) => this.#hasBegun ? Effect.void : error))
     yield* Effect.raceFirst(receive, this.#isUnknown.await)
   })
 
   /**
-   * The fallback for old servers, which deliver no jobs: polls for jobs, and does the queue's
-   * upkeep that the leader would otherwise do.
-   */
-  readonly #poll = Effect.suspend(() => {
-    const { keys, store } = this.#queue
-    const ask = Effect.sync(() => this.#holder.ask())
-    const maintain = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
-    const sweep = Stream.runForEach(Stream.grouped(keysToCheck(store, keys), jobsMax), maintain)
-    this.#isPolling = true
-    return Effect.raceAllFirst([
-      Effect.andThen(
-        Effect.ignore(Stream.runForEach(store.watchRevisions({ prefix: keys.waiting }, { only: "put" }), () => ask)),
-        Effect.never
-      ),
-      Effect.repeat(Effect.andThen(ask, maintain([])), Schedule.spaced(lookMs)),
-      Effect.repeat(sweep, Schedule.spaced(4 * lookMs))
-    ])
-  })
-
-  /**
    * Handles the answer to a command that may have given jobs to this worker. `isRegistered` is
-   * false if the servers don't know the worker.
+   * false if the servers don't know the worker, which then connects again.
    */
-  answered(isRegistered: boolean): Effect.Effect<void> {
-    this.#hasJoined &&= isRegistered
-    // Connect again if the servers don't know this worker, or if the client has executed a command
-    // itself, as a transaction. The servers don't deliver jobs that a transaction claims, so the
-    // worker has to read them. Joining again also makes such a transaction fail if it is still in
-    // flight.
-    if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
-    return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
+  answered(isRegistered: boolean): void {
+    if (isRegistered) return
+    this.#hasJoined = false
+    this.#isUnknown.openUnsafe()
   }
 
   /**
@@ -268,7 +244,7 @@ export class WorkerLease {
       const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withPayload, {
         concurrency: 16
       })
-      const ordered = yield* inOrder(store, keys, jobs.flat())
+      const ordered = yield* inOrder(this.#queue, jobs.flat())
       if (!this.#isAlive) return
       this.#readAt = revision
       this.#holder.keepOnly(new Set(running.map(nameOf)), revision)

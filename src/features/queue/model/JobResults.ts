@@ -15,17 +15,15 @@ export type PartResult =
    */
   | { readonly _tag: "Busy" | "IdsTaken"; readonly taken: ReadonlyArray<FlowJob> }
 
-/**
- * The result of an action that has nothing to report. Servers of earlier versions also return it
- * for adding a part of a flow.
- */
+/** The result of an action that has nothing to report. */
 export const noResult = { _tag: "None" } as const
 
 export type JobResult = AddResult | WorkResult | PartResult | typeof noResult
 
 export type ResultOf<A extends Action> = A["_tag"] extends "Add" | "Steps" ? AddResult
   : A["_tag"] extends "Work" ? WorkResult
-  : PartResult | typeof noResult
+  : A["_tag"] extends "Flow" ? PartResult
+  : typeof noResult
 
 const jobsOfPart = (action: Action): ReadonlyArray<FlowJob> => action._tag === "Flow" ? addedBy(action.step) : []
 
@@ -37,14 +35,10 @@ export const encodeResult = (action: Action, result: JobResult): ReadonlyArray<b
   return [false, result._tag === "Busy", ...jobsOfPart(action).map((job) => result.taken.includes(job))]
 }
 
-/**
- * Decodes the flags of a reply. If the servers are too old for queue commands, the client executes
- * `Work` itself, in several transactions. It then gets one flag for each transaction, and the last
- * flag counts.
- */
+/** Decodes the flags of a reply. */
 export const decodeResult = (action: Action, flags: ReadonlyArray<boolean>): JobResult => {
   if (action._tag === "Add" || action._tag === "Steps") return { _tag: "JobsAdded", areNew: flags }
-  if (action._tag === "Work") return { _tag: "Worked", isRegistered: flags.at(-1) === true }
+  if (action._tag === "Work") return { _tag: "Worked", isRegistered: flags[0] === true }
   const [isAdded, isBusy, ...areTaken] = flags
   if (isAdded === undefined) return noResult
   if (areTaken.length === 0) return { _tag: isAdded ? "PartAdded" : "FlowGone" }

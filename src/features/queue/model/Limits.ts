@@ -27,8 +27,8 @@ export const flowJobsMax = 10_000
  */
 export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } } as const
 /**
- * The pause before a job whose handler doesn't match its history runs again, on servers below
- * feature level 6.
+ * The pause before a job whose handler doesn't match its history runs again, if the store
+ * is too full to mark the job as stuck.
  */
 export const unmarkedStuckMs = 15_000
 /** The record of a job whose result `run` waits for is kept for at least this time. */
@@ -39,8 +39,6 @@ export const logLineMax = 4096
 export const errorDetailsBytesMax = 4 << 10
 /** The most bytes of jobs in one command, so that the servers execute it quickly. */
 export const commandBytes = 256 << 10
-/** The most jobs in one transaction of `OldServerFallback.ts`. It is less than `jobsMax`. */
-export const fallbackJobsMax = 8
 /**
  * A job counts as quick if it takes fewer milliseconds than this. A worker whose jobs are quick
  * prefetches the next ones.

@@ -3,7 +3,6 @@
  * differ in their time zone rules.
  */
 import * as Result from "effect/Result"
-import { hasFeature } from "../../../support/Features.ts"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
 import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"
@@ -38,7 +37,7 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
 
 export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isDue = ({ key }: Stored): boolean => timeIn(keys.due, key) <= timeMs
-  if (!hasFeature(store, "schedules") || !store.first(keys.due, 1).some(isDue)) return undefined
+  if (!store.first(keys.due, 1).some(isDue)) return undefined
   return moving(store, keys, timeMs, store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => key))
 }
 
@@ -55,5 +54,5 @@ export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: st
   // Correct the schedule only if it would skip at least two of its times. If it skips just one, it
   // has already added the job for that time.
   const isFar = after(after(timeMs + clockJumpMs)) < timeIn(keys.due, key)
-  return hasFeature(store, "schedules") && isFar ? moving(store, keys, timeMs, [key]) : undefined
+  return isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

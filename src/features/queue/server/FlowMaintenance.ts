@@ -12,7 +12,6 @@ import { allFlows, allQueues, unescape } from "../../../layers/kv/ReservedPrefix
 import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import type { LocalStore } from "../../../layers/kv/store/LocalStore.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { decodeChild, flowKeysOf, ownerOf } from "../model/FlowRecords.ts"
 import type { Followed, JobRef } from "../model/JobCommands.ts"
 import { flowLevelsMax, flowOpenMs, flowPartMax } from "../model/Limits.ts"
@@ -25,8 +24,7 @@ const sliceSteps = 128
 
 const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
 
-const hasFlows = (store: LocalStore): boolean =>
-  store.level() >= firstLevel.flows && firstKeys(store.state, allFlows, 1).length > 0
+const hasFlows = (store: LocalStore): boolean => firstKeys(store.state, allFlows, 1).length > 0
 
 class Maintainer {
   readonly #store: LocalStore
@@ -157,7 +155,6 @@ export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<
     // finishes the batch first.
     yield* Effect.yieldNow
     isDue.closeUnsafe()
-    if (store.level() < firstLevel.flows) return
     const timeMs = Math.max(0, Math.floor(yield* Clock.currentTimeMillis))
     const jobs: Array<Followed> = []
     let steps = 0

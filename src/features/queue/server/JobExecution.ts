@@ -106,7 +106,7 @@ const remove = (state: State, key: string, revision: number): void => {
 /**
  * Wakes idle workers of earlier versions, by deleting their keys below `idle`. Such workers expect
  * a key to change at most once per revision. Deleting the keys here is safe, because no rule writes
- * these keys.
+ * these keys. No such worker can join any more, but stored logs have their keys.
  */
 const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   const found = store.first(idle, jobsMax)

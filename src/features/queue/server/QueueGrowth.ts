@@ -9,14 +9,13 @@ import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import type { ByteKey } from "../../../layers/kv/store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../../../layers/kv/store/PartSizes.ts"
 import type { State } from "../../../layers/kv/store/State.ts"
-import { hasFeature } from "../../../support/Features.ts"
 import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../model/FlowRecords.ts"
 import { addedBy, type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
 import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
 import { keysIn } from "./JobExecution.ts"
 
-/** Matches the key of a job's record, which workers of earlier versions write themselves. */
+/** Matches the key of a job's record, which a worker of 0.7.0 writes itself if its store was built by hand. */
 const recordPattern = new RegExp(`^${allQueues}([^/]*)/ended/(.*)$`, "s")
 
 const added = (text: string, valueBytes: number): Change => {
@@ -93,7 +92,7 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
   if (outcome._tag !== "Completed") return [removed(state, running.key), added(keys.endOf(id), bytes)]
   const member = memberOf(state, { queue, id })
   const element = removed(state, keys.job(id))
-  const isBrief = member?.isBrief === true && hasFeature(state, "followAtOnce")
+  const isBrief = member?.isBrief === true
   const record = isBrief ? [] : [added(keys.endOf(id), element.before + running.value.length + bytes)]
   return [removed(state, running.key), element, ...record, ...copyForParent(state, member, bytes)]
 }

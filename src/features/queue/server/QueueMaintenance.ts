@@ -16,13 +16,11 @@ import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import type { LocalStore } from "../../../layers/kv/store/LocalStore.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/time/TestHooks.ts"
-import { firstLevel, hasFeature } from "../../../support/Features.ts"
 import { protocol } from "../model/JobCodecs.ts"
-import { type JobCommand, type JobRef, toCommands, weightOf } from "../model/JobCommands.ts"
-import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
-import { keysOf, type QueueKeys, rootOf, seriesIn, splitKey, timeIn } from "../model/QueueKeys.ts"
+import { type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
+import { clockStepMs, jobsMax } from "../model/Limits.ts"
+import { keysOf, type QueueKeys, rootOf, seriesIn, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
-import { FlowRules } from "../model/rules/FlowRules.ts"
 import type { Keys, Stored } from "../model/rules/JobMoves.ts"
 import { Rules } from "../model/rules/JobRules.ts"
 import * as RateLimits from "../model/rules/RateLimitRules.ts"
@@ -147,21 +145,6 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   }
 })
 
-/**
- * Returns a command that copies the results of completed children to their parents, if the next
- * `Keep` would otherwise delete those results as expired. From feature level 4 on, `Keep` copies
- * them itself.
- */
-const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
-  const isNeeded = (job: JobRef): boolean =>
-    Result.getOrElse(Result.try(() => wouldChange(store, (all) => new FlowRules(all, timeMs).follow(job))), () => false)
-  const jobs = (store.level() >= firstLevel.followAtOnce ? [] : firstKeys(store.state, expiring, jobsMax))
-    .filter(({ key }) => timeIn(expiring, key) <= timeMs)
-    .map(({ key }) => ({ queue: name, id: splitKey(expiring, key).id }))
-    .filter(isNeeded).slice(0, flowPartMax)
-  return jobs.length === 0 ? undefined : { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } }
-}
-
 /** Proposes commands until nothing in the queue is due, and `keys` need no more correction. */
 const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: QueueKeys, keys: ReadonlyArray<string>) {
   const { name, receiver } = queue
@@ -178,11 +161,9 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
     // If the trial throws, the real command would too. Don't propose it, and don't stop the leader.
     if (Result.isFailure(trial)) return yield* Effect.sleep(retryMs)
     if (!trial.success) return
-    const saving = savingResults(maintainer.store, queue, timeMs)
-    if (saving !== undefined) yield* propose(maintainer.leader, saving)
     // List the key `receiver` in only one command. `Keep` deletes that key, and the worker that it
     // names may have reconnected and written it again since.
-    else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
+    if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
   }
 })
 
@@ -215,19 +196,13 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
     if (firing !== undefined) yield* propose(maintainer.leader, firing)
     const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
-    const timed = hasFeature(store, "schedules")
-      ? [keys.delayed, keys.expiring, keys.due]
-      : [keys.delayed, keys.expiring]
+    const timed = [keys.delayed, keys.expiring, keys.due]
     const dueMs = Math.min(...timed.flatMap(firstMs), ...RateLimits.endsMs(store, keys))
-    const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
-    if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
+    if (dueMs === Infinity && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
     const nowMs = yield* Clock.currentTimeMillis
-    chores.farMs = mayLoseTurns || dueMs <= nowMs + watchMs ? undefined : dueMs
+    chores.farMs = dueMs <= nowMs + watchMs ? undefined : dueMs
     if (chores.farMs !== undefined) yield* isDue.await
-    else {
-      const changed = yield* Effect.timeoutOption(isDue.await, Math.max(1, Math.min(dueMs - nowMs, clockStepMs / 2)))
-      if (changed._tag === "None" && mayLoseTurns) toCheck.add(keys.turns)
-    }
+    else yield* Effect.timeoutOption(isDue.await, Math.max(1, Math.min(dueMs - nowMs, clockStepMs / 2)))
   }
 })
 
@@ -250,10 +225,7 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
       maintainer.queues.set(root, chores)
       if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(maintainer, chores)))
     }
-    const hasLevel = Latch.makeUnsafe(store.level() >= firstLevel.queueCommands)
     const stop = store.onJobs((news) => {
-      if (store.level() < firstLevel.queueCommands) return
-      hasLevel.openUnsafe()
       for (const key of news?.changed ?? []) check(ByteKeys.toText(key) ?? "")
     })
     workers.onLeft = ({ receiver }) => check(receiver)
@@ -264,7 +236,6 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
         workers.endAll()
       })
     )
-    yield* hasLevel.await
     yield* FiberSet.run(fibers, watchClock(maintainer))
     // A new leader doesn't know what has changed under earlier leaders, so it checks everything.
     for (const root of allRoots(store)) {

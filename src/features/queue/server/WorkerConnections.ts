@@ -12,14 +12,11 @@ import * as ByteKeys from "../../../layers/kv/store/ByteKeys.ts"
 import type { ByteKey } from "../../../layers/kv/store/ChangeLog.ts"
 import type { News } from "../../../layers/kv/store/JobIndex.ts"
 import type { LocalStore } from "../../../layers/kv/store/LocalStore.ts"
-import { hasFeature } from "../../../support/Features.ts"
 import { deliveries } from "../model/JobCodecs.ts"
 import { type Delivery, type DispatchedJob, toCommands } from "../model/JobCommands.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
 import * as Suspects from "../model/rules/CrashRules.ts"
-import type { Keys } from "../model/rules/JobMoves.ts"
 import * as RateLimits from "../model/rules/RateLimitRules.ts"
-import { isNewer, wouldMisread } from "../model/rules/StepRules.ts"
 import { keysIn } from "./JobExecution.ts"
 
 /** If a woken worker has not asked for jobs after this time, the next worker is woken. */
@@ -41,22 +38,6 @@ interface Workers {
    */
   readonly woken: Map<string, { readonly room: number }>
 }
-
-/**
- * The number of waiting jobs that `isForNewer` checks to decide whether waking a worker of an
- * earlier version is useful.
- */
-const lookAhead = 16
-
-/**
- * Returns true if this worker is too old to read the history of any of the next jobs, and a newer
- * one is connected. Waking it would only delay those jobs.
- */
-const isForNewer = (store: Keys, { all, keys }: Workers, worker: string): boolean =>
-  !isNewer(worker) && [...all.keys()].some(isNewer)
-  && store.first(keys.waiting, lookAhead).every(({ key }) =>
-    wouldMisread(store, keys, worker, splitKey(keys.waiting, key).id)
-  )
 
 export class WorkerConnections {
   readonly #store: LocalStore
@@ -125,7 +106,7 @@ export class WorkerConnections {
     const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
     if (waiting === 0) return
     const jobs = Math.min(waiting, RateLimits.allowance(store, keys))
-    const suspects = hasFeature(store, "suspects") ? store.count(keys.suspects) : 0
+    const suspects = store.count(keys.suspects)
     if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
     let asked = 0
     for (const { room } of woken.values()) asked += room
@@ -134,7 +115,6 @@ export class WorkerConnections {
       const wake = { room }
       if (jobs <= asked || subscriber === undefined) return
       if (waiting - suspects <= asked && Suspects.allowed(store, keys, worker, 1).length === 0) continue
-      if (isForNewer(store, workers, worker)) continue
       asked += room
       idle.delete(worker)
       woken.set(worker, wake)

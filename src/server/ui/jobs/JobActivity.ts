@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import * as Flows from "../../../features/queue/client/adding/Flows.ts"
 import { LeaderClock } from "../../../features/queue/client/LeaderClock.ts"
 import * as Lookup from "../../../features/queue/client/lookup/JobLookup.ts"
-import { makeKeys, QueueClient } from "../../../features/queue/client/QueueClient.ts"
+import { QueueClient } from "../../../features/queue/client/QueueClient.ts"
 import { stepsOf } from "../../../features/queue/client/steps/StepList.ts"
 import * as JobLogs from "../../../features/queue/client/working/JobLogs.ts"
 import type { JobStep } from "../../../features/queue/model/Job.ts"
@@ -59,7 +59,7 @@ const OneJob = Schema.Struct({
 export const get = Effect.flatMap(query(OneJob), ({ from, id, queue: name, since }) => {
   const read = Effect.gen(function*() {
     const store = yield* KeyValueClient
-    const queue = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), yield* makeKeys(name))
+    const queue = yield* QueueClient.make(store, new LeaderClock(store, yield* Clock.Clock), name)
     const job = yield* Lookup.get(queue.store, queue.keys, id, -1)
     const { steps = [] } = job === undefined ? {} : yield* stepsOf(queue, id, job.state)
     const { children = [], error, parent } = job === undefined

@@ -151,7 +151,7 @@ const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(S
 export const retryFailed = Effect.gen(function*() {
   const { queue, upTo } = yield* body(AllJobs)
   const store = yield* KeyValueClient
-  const client = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), yield* makeKeys(queue))
+  const client = yield* QueueClient.make(store, new LeaderClock(store, yield* Clock.Clock), queue)
   const done = yield* retryMany(client, { upTo, limit: changedMax })
   return { count: done.count, upTo: done.upTo ?? null, ...done.refused > 0 && { refused: done.refused } }
 }).pipe(answer)

@@ -13,7 +13,7 @@ import { textOf } from "../../../../src/features/queue/model/QueueRecords.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startCluster, startQueuesWith } from "../QueueProcesses.ts"
+import { inBackground, startCluster, startQueuesWith } from "../QueueProcesses.ts"
 
 const startQueues = startQueuesWith({ size: 1 })
 
@@ -43,7 +43,7 @@ const record = (change: (span: Tracer.NativeSpan) => object = () => ({})) => {
 const headers = (store: KeyValueClient.Service) =>
   Effect.map(run(store.range({ prefix: keysOf("jobs").waiting })), ({ items }) => items.map((e) => textOf(e.value)))
 
-alsoAtLevels(2, 3).effect(
+it.effect(
   "each attempt continues the trace of the request that has added its job",
   () =>
     Effect.gen(function*() {

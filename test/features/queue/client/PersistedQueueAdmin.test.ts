@@ -1,7 +1,7 @@
 /**
  * Counts of jobs, and dead letters.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -11,9 +11,7 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Queue from "../../../../src/features/queue/PersistedQueueStore.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startCluster } from "../QueueProcesses.ts"
-
-const it = alsoAtLevels(1)
+import { inBackground, startCluster } from "../QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -1,7 +1,7 @@
 /**
  * Results of jobs, and the records that keep them.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -15,9 +15,7 @@ import { cleanup } from "../../../../src/features/queue/client/managing/RetryAnd
 import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevelsTagged, inBackground, startQueues as start } from "../QueueProcesses.ts"
-
-const it = alsoAtLevelsTagged("long/upgrades", 2)
+import { inBackground, startQueues as start } from "../QueueProcesses.ts"
 
 describe("the result of a job", () => {
   it.effect("returns the result of a job, and keeps it for a while", () =>

@@ -1,23 +1,50 @@
-import { assert, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/testing/TestClock"
-import { extensionKind } from "../../../../src/layers/kv/full-path/Messages.ts"
-import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
-import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { inBackground, queueOver, startQueues } from "../QueueProcesses.ts"
+import * as Layer from "effect/Layer"
+import * as PersistedQueue from "effect/persistence/PersistedQueue"
+import * as Schema from "effect/Schema"
+import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
+import { layerPersistedQueueStore } from "../../../../src/features/queue/PersistedQueueStore.ts"
+import { KeyValueClient, type Service } from "../../../../src/layers/kv/KeyValueClient.ts"
+import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
+import { inBackground, startQueuesWith } from "../QueueProcesses.ts"
 
-it.effect("a worker runs a job that it claims itself, because the last server of a release has refused its command", () =>
+const start = startQueuesWith({ size: 1 })
+
+const queueOn = (store: Service) =>
+  Effect.provideService(JobQueue.make<string, string>({ name: "jobs" }), KeyValueClient, store)
+
+/** Copies only the named members, as a program does that lists the store's methods one by one. */
+const builtByHand = (store: Service): Service => Object.fromEntries(Object.entries(store)) as unknown as Service
+
+const advice = "a queue needs a store from KeyValueClient.make or KeyValueClient.layer"
+
+describe("a store that a program has built by hand", () => {
+  it.effect("is refused by JobQueue.make, which says where to get one", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start
+      const error = yield* Effect.flip(queueOn(builtByHand(store)))
+      assert.include(error.message, `not applied: ${advice}`)
+    }))
+
+  it.effect("is refused when a PersistedQueue offers or takes a job", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start
+      const queue = yield* PersistedQueue.make({ name: "jobs", schema: Schema.String }).pipe(
+        Effect.provide(PersistedQueue.layer),
+        Effect.provide(
+          yield* Effect.provideService(Layer.build(layerPersistedQueueStore()), KeyValueClient, builtByHand(store))
+        )
+      )
+      assert.include((yield* run(Effect.flip(queue.offer("text")))).message, advice)
+      assert.include((yield* run(Effect.flip(queue.take(Effect.succeed)))).message, advice)
+    }))
+})
+
+it.effect("a queue runs on a copy of a store in which a program has replaced a method", () =>
   Effect.gen(function*() {
-    const { cluster: { client }, queue } = yield* startQueues
-    yield* TestCluster.whileTimePasses((yield* queue()).add("text"))
-    let refusals = 1
-    const worker = yield* queueOver({
-      ...client,
-      propose: (command) =>
-        command[0] === extensionKind && refusals-- > 0 ? Effect.succeed(Reply.unreadable) : client.propose(command)
-    })
-    const done: Array<string> = []
-    yield* inBackground(worker.work((text) => Effect.sync(() => void done.push(text))))
-    yield* TestClock.adjust("1 second")
-    assert.deepStrictEqual(done, ["text"])
+    const { store } = yield* start
+    const queue = yield* queueOn({ ...store, get: (...given) => Effect.withSpan(store.get(...given), "get") })
+    yield* inBackground(queue.work((text) => Effect.succeed(`${text}!`)))
+    assert.strictEqual(yield* run(queue.run("done")), "done!")
   }))

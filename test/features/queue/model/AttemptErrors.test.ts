@@ -13,7 +13,7 @@ import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { fill, inBackground, Link, queueOver, startCluster, startQueuesWith, storeUpTo } from "../QueueProcesses.ts"
+import { fill, inBackground, Link, queueOver, startCluster, startQueuesWith } from "../QueueProcesses.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -177,23 +177,4 @@ describe("the errors of a job", () => {
       assert.strictEqual((yield* run(queue.counts)).failed, 20)
       assert.deepStrictEqual([yield* attemptsOf(queue, "0"), yield* attemptsOf(queue, "19")], [["1 Error"], undefined])
     }))
-
-  it.effect.each([2, 3])(
-    "are left out at feature level %i, and kept after an upgrade",
-    (first) =>
-      Effect.gen(function*() {
-        let level = first
-        const cluster = yield* TestCluster.make({ size: 1, stateMachine: storeUpTo(() => level), seed: 1 })
-        yield* TestClock.adjust("2 seconds")
-        const queue = yield* queueOver(cluster.client)
-        yield* inBackground(queue.work(failing, { attempts: 2, backoff: 0 }))
-        assert.include((yield* run(Effect.flip(queue.run("", { id: "a" })))).message, "MailError: {\"code\":2}")
-        assert.isUndefined(yield* errorsOf(queue, "a"))
-        level = 4
-        yield* Effect.forEach(cluster.ids, (id) => Effect.andThen(cluster.crash(id), cluster.restart(id)))
-        yield* TestClock.adjust("6 seconds")
-        yield* run(Effect.flip(queue.run("", { id: "b" })))
-        assert.deepStrictEqual(yield* attemptsOf(queue, "b"), ["1 MailError", "2 MailError"])
-      })
-  )
 })

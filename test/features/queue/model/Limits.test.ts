@@ -6,7 +6,6 @@ import { encodeLogLine } from "../../../../src/features/queue/model/QueueRecords
 it("the limits of queues fit each other, and the digits of keys", () => {
   assert.isBelow(encodeLogLine("\0".repeat(Limits.logLineMax)).length, Limits.logBytesMax)
   assert.isBelow(Limits.latestLogBytesMax, Limits.logBytesMax)
-  assert.isBelow(Limits.fallbackJobsMax, Limits.jobsMax)
   assert.isAtMost(Limits.flowPartMax, Limits.jobsMax)
   assert.isBelow(Limits.quickMs, Limits.unstartedMs)
   assert.isBelow(Limits.timeMax, 1e16)

@@ -10,14 +10,14 @@ import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startProgram, startQueuesWith } from "../QueueProcesses.ts"
+import { inBackground, startProgram, startQueuesWith } from "../QueueProcesses.ts"
 
 const start = startQueuesWith({ size: 1 })
 
 const numbers = (length: number) => Array.from({ length }, (_, i) => `${i}`)
 
 describe("a parent", () => {
-  alsoAtLevels(3).effect(
+  it.effect(
     "gets results whose records are overdue when the leader sees them",
     () =>
       Effect.gen(function*() {

@@ -1,16 +1,14 @@
 /**
- * The jobs that the leader moves, also on queues that earlier versions share.
+ * The jobs that the leader moves, also those that earlier versions have stored.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import { encodeHeader } from "../../../../src/features/queue/model/QueueRecords.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startQueues } from "../QueueProcesses.ts"
-
-const it = alsoAtLevels(2)
+import { inBackground, startQueues } from "../QueueProcesses.ts"
 
 const keys = keysOf("jobs")
 
@@ -19,19 +17,6 @@ const { root } = keys
 const header = { attempts: 0, payloadBytes: 1, isCustomId: false, maxAttempts: 3 }
 
 describe("a group", () => {
-  it.effect("gets turns although a worker of an earlier version is the coordinator", () =>
-    Effect.gen(function*() {
-      const { queue, store } = yield* startQueues
-      yield* whileTimePasses(store.put(`${root}workers/7`, ""))
-      yield* whileTimePasses(store.put(`${root}coordinator`, "7"))
-      const jobs = yield* queue()
-      const done: Array<string> = []
-      yield* inBackground(jobs.work((payload) => Effect.sync(() => void done.push(payload))))
-      yield* whileTimePasses(jobs.add("a", { group: "ada" }))
-      yield* TestClock.adjust("5 seconds")
-      assert.deepStrictEqual(done, ["a"])
-    }))
-
   it.effect("goes on after earlier versions have ended jobs without their turns", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* startQueues

@@ -7,11 +7,12 @@ import * as TestClock from "effect/testing/TestClock"
 import { maintainQueues } from "../../../../src/features/queue/server/QueueMaintenance.ts"
 import { WorkerConnections } from "../../../../src/features/queue/server/WorkerConnections.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
+import { levelMax } from "../../../../src/support/Features.ts"
 import { bytes, make } from "../../../layers/kv/store/coordinated.ts"
 
 it.effect("queues cost nothing before their time, and let other work go on when all are due", () =>
   Effect.gen(function*() {
-    const { execute, local } = make({ level: 3 })
+    const { execute, local } = make({ level: levelMax })
     const queues = 300
     const jobs = [{ id: "a", element: bytes("1"), ticket: bytes("[0,1,0,0]"), dueMs: 60_000 }]
     for (let i = 0; i < queues; i++) {

@@ -13,6 +13,7 @@ import { keysIn } from "../../../../src/features/queue/server/JobExecution.ts"
 import { maintainQueues } from "../../../../src/features/queue/server/QueueMaintenance.ts"
 import { WorkerConnections } from "../../../../src/features/queue/server/WorkerConnections.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
+import { levelMax } from "../../../../src/support/Features.ts"
 import { bytes, make, put } from "../../../layers/kv/store/coordinated.ts"
 
 const keys = keysOf("jobs")
@@ -34,7 +35,7 @@ const pass = (ms: number) =>
   Effect.replicateEffect(Effect.andThen(Effect.replicateEffect(Effect.yieldNow, 20), TestClock.adjust(100)), ms / 100)
 
 const withDelayedJob = Effect.fnUntraced(function*(dueMs: number) {
-  const store = make({ level: 3 })
+  const store = make({ level: levelMax })
   yield* store.execute({ _tag: "Jobs", queue: "jobs", timeMs: 0, action: { _tag: "Add", jobs: [{ ...job, dueMs }] } })
   return store
 })
@@ -68,7 +69,7 @@ it.effect("after an exception in the trial, the leader proposes nothing, pauses 
 
 it.effect("the leader proposes nothing for a damaged flow or one that is up to date, and follows the others", () =>
   Effect.gen(function*() {
-    const store = make({ level: 3 })
+    const store = make({ level: levelMax })
     const member = (id: string) => flowKeysOf({ queue: "jobs", id }).member
     const rootOf = (id: string) => JSON.stringify({ root: { queue: "jobs", id }, children: 0 })
     yield* store.run(put(member("damaged"), "{"))

@@ -9,7 +9,6 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import type * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
-import { keysOf } from "../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { SubscriptionFailed } from "../../../../src/services/errors/RaftErrors.ts"
 import { subscribe } from "../../../../src/services/RaftClient.ts"
@@ -251,20 +250,6 @@ describe("a job for an idle worker", () => {
       yield* TestClock.adjust("2 seconds")
       link.restore()
       assert.sameMembers(done, Object.keys(jobs))
-    }))
-
-  it.effect("is claimed by a worker of an earlier version, which only learns that it was woken", () =>
-    Effect.gen(function*() {
-      const { queue, store } = yield* startQueues
-      const source = yield* queue()
-      const keys = keysOf("jobs")
-      const { id } = yield* whileTimePasses(store.leases.grant({ ttl: "1 hour" }))
-      for (const key of [keys.worker(String(id)), `${keys.idle}${id}`]) {
-        yield* whileTimePasses(store.put(key, "", { lease: id }))
-      }
-      yield* whileTimePasses(source.add("a"))
-      assert.deepInclude(yield* whileTimePasses(source.counts), { waiting: 1, running: 0 })
-      assert.strictEqual((yield* whileTimePasses(store.range({ prefix: keys.idle }))).count, 0)
     }))
 })
 

@@ -7,7 +7,6 @@ import { byteKey } from "../../../../layers/kv/client/StoreArguments.ts"
 import * as Txn from "../../../../layers/kv/client/Txn.ts"
 import type { Format } from "../../../../layers/kv/client/TypedValues.ts"
 import type { Malformed } from "../../../../services/StateMachine.ts"
-import { firstLevel } from "../../../../support/Features.ts"
 import type { StoredOptions } from "../../model/Job.ts"
 import { type NewJob, weightOf } from "../../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../../model/JobOptions.ts"
@@ -97,12 +96,9 @@ const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJo
   if (problem !== undefined) {
     return Effect.fail(malformed(`the id and the group of the job must fit into a key: ${problem}`))
   }
-  const timed: Effect.Effect<NewJob, RequestError> = delayMs === undefined
+  return delayMs === undefined
     ? Effect.succeed(job)
     : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
-  return options?.onChildFailure === undefined
-    ? timed
-    : Effect.andThen(queue.requireLevel(firstLevel.failurePolicy, "jobs with onChildFailure"), timed)
 }
 
 /** Checks a job without children, and converts it to the form that commands carry. */
@@ -120,7 +116,6 @@ export const debounce = Effect.fnUntraced(
     const { debounce: key = "", maxDelay, ...others } = options
     yield* refuseIf(addProblem(options))
     const checked = yield* toCheckedJob(input, payload, others)
-    if (maxDelay !== undefined) yield* queue.requireLevel(firstLevel.debounceOrder, "jobs with maxDelay")
     const stored = maxDelay === undefined ? checked.options : { ...checked.options, maxDelayMs: toMs(maxDelay) }
     const job = yield* toNewJob(queue, { ...checked, options: stored, id: debouncedId(key, 0) })
     const { id = job.id, isNew } = yield* queue.sendAbout({ _tag: "Debounce", job: { ...job, id: key } })

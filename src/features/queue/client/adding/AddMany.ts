@@ -74,10 +74,7 @@ export const addMany = Effect.fnUntraced(function*<A>(
       continue
     }
     const error = sent.failure
-    // Below feature level 3, a command becomes several transactions. So even if the error says "not
-    // applied", some of the command's jobs may have been added.
-    const isSplit = queue.isFallingBack && part.length > 1
-    const isUnknown = isSplit || !("outcome" in error) || error.outcome !== "not-applied"
+    const isUnknown = !("outcome" in error) || error.outcome !== "not-applied"
     if (!isUnknown && error._tag === "TooLarge" && part.length > 1) {
       parts.push(part.slice(part.length >> 1), part.slice(0, part.length >> 1))
     } else if (added.length === 0 && !isUnknown) return yield* error

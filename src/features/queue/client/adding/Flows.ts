@@ -10,7 +10,6 @@ import * as Json from "../../../../layers/kv/client/Json.ts"
 import { malformed, refuseIf } from "../../../../layers/kv/client/StoreAccess.ts"
 import { byteKey } from "../../../../layers/kv/client/StoreArguments.ts"
 import type * as KeyValueClient from "../../../../layers/kv/KeyValueClient.ts"
-import { Malformed } from "../../../../services/StateMachine.ts"
 import * as Records from "../../model/FlowRecords.ts"
 import type { Relatives } from "../../model/Job.ts"
 import { type FlowJob, type FlowStep, type JobRef, toCommands, weightOf } from "../../model/JobCommands.ts"
@@ -20,7 +19,7 @@ import { keysOf } from "../../model/QueueKeys.ts"
 import { named } from "../JobErrors.ts"
 import * as Lookup from "../lookup/JobLookup.ts"
 import { addProblem, inheritedFrom, overriding } from "../OptionChecks.ts"
-import { isFull, makeKeys, QueueClient, type RequestError } from "../QueueClient.ts"
+import { isFull, QueueClient, type RequestError } from "../QueueClient.ts"
 import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 
 type Store = KeyValueClient.Service
@@ -67,7 +66,7 @@ export const flatten = Effect.fnUntraced(function*(
     parent: FlowJob["parent"]
   ): Effect.fn.Return<void, RequestError> {
     const queue = name ?? parent?.queue ?? keys.name
-    const access = new QueueClient(store, clock, yield* makeKeys(queue))
+    const access = yield* QueueClient.make(store, clock, queue)
     const checked = yield* toCheckedJob(queue === keys.name ? input : { ...input, ...ofOthers }, payload, options)
     const job = { queue, id: checked.id }
     const keepMs = checked.options?.keepMs ?? 0
@@ -99,11 +98,6 @@ export const flatten = Effect.fnUntraced(function*(
   return [...jobs.values()]
 })
 
-const tooNew = new Malformed({
-  message: "not applied: flows need feature level 3; upgrade all servers of the cluster, and add the job again",
-  reason: "TooNew"
-})
-
 const busyMs = 50
 
 export const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
@@ -119,7 +113,6 @@ export const jobsOf = ({ id, parent, queue }: FlowJob): number =>
 export const sendPart = Effect.fnUntraced(function*(queue: QueueClient, step: FlowStep) {
   for (let waitedMs = 0;; waitedMs += busyMs) {
     const result = yield* queue.send({ _tag: "Flow", step })
-    if (result._tag === "None") return yield* tooNew
     if (result._tag !== "Busy" || waitedMs > 2 * flowOpenMs) return result
     yield* Effect.sleep(busyMs)
   }

@@ -8,7 +8,6 @@ import { malformed, refuseIf } from "../../../../layers/kv/client/StoreAccess.ts
 import * as Txn from "../../../../layers/kv/client/Txn.ts"
 import type { Entry } from "../../../../layers/kv/KeyValueClient.ts"
 import * as KnownOptions from "../../../../services/options/KnownOptions.ts"
-import { firstLevel } from "../../../../support/Features.ts"
 import * as CronSchedule from "../../../cron/CronSchedule.ts"
 import type { AddOptions } from "../../model/JobOptions.ts"
 import { timeMax } from "../../model/Limits.ts"
@@ -98,7 +97,6 @@ export const set = Effect.fnUntraced(function*(
   // Turn tracing off. Otherwise, every job that the schedule ever adds would belong to the trace of
   // this call.
   const job = yield* Effect.withTracerEnabled(toNewJob(queue, { ...checked, id: scheduledId(name, timeMax) }), false)
-  yield* queue.requireLevel(firstLevel.schedules, "schedules")
   const times = JSON.stringify(stored)
   const nowMs = yield* queue.clock.nowMs
   const roomBytes = contentBytesMax - Buffer.byteLength(times) - job.ticket.length

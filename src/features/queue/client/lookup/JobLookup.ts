@@ -207,8 +207,8 @@ export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobSta
   })
 
 /**
- * Finds the key that shows a job's state. Servers of earlier versions can't search for it, so the
- * client then scans the keys of the queue itself, at one revision.
+ * Finds the key that shows a job's state. The servers' search can miss it, as in a queue with very
+ * many workers. The client then scans the keys of the queue itself, at one revision.
  */
 export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })

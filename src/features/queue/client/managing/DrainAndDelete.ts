@@ -15,7 +15,7 @@ import { idIn } from "../../model/QueueKeys.ts"
 import { QueueBusy } from "../JobErrors.ts"
 import * as Lookup from "../lookup/JobLookup.ts"
 import { count, isRefused, type QueueClient, type RequestError, revisionNow, run } from "../QueueClient.ts"
-import { type Change, changeEach, changeMany, type Changing, changing, total } from "./RetryAndRemove.ts"
+import { type Change, changeEach, type Changing, changing, total } from "./RetryAndRemove.ts"
 
 /**
  * Options for deleting a queue.
@@ -62,37 +62,30 @@ const bulksUnderWay = 2
 
 /**
  * Lets the servers retry or remove the chosen jobs with bulk commands, and returns the number of
- * jobs. Below feature level 4, which has no bulk commands, it runs `otherwise` instead.
+ * jobs.
  */
 const inBulk = Effect.fnUntraced(function*(
   queue: Queue,
-  chosen: Pick<Bulk, "state" | "isRetry" | "addedUpTo">,
-  otherwise: Effect.Effect<number, RequestError>
+  chosen: Pick<Bulk, "state" | "isRetry" | "addedUpTo">
 ): Effect.fn.Return<number, RequestError> {
   const placedUpTo = yield* revisionNow(queue.store, queue.keys)
   const first = yield* queue.sendBulk({ ...chosen, placedUpTo })
-  let changed = first?.count ?? 0
-  let isTooNew = first === undefined
+  let changed = first.count
   // Several loops run at once. Each command takes the next jobs that no other one has taken.
   const series = Effect.gen(function*() {
-    for (let after = first?.last; after !== undefined;) {
+    for (let after = first.last; after !== undefined;) {
       const done = yield* queue.sendBulk({ ...chosen, placedUpTo, after })
-      changed += done?.count ?? 0
-      isTooNew ||= done === undefined
-      after = done?.last
+      changed += done.count
+      after = done.last
     }
   })
   yield* Effect.replicateEffect(series, bulksUnderWay, { concurrency: "unbounded", discard: true })
-  return isTooNew ? changed + (yield* otherwise) : changed
+  return changed
 })
 
 /** Retries or removes the jobs that have failed by now, and returns their number. */
 export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, RequestError> =>
-  inBulk(
-    queue,
-    { state: "failed", isRetry: how === "retry", addedUpTo: Number.MAX_SAFE_INTEGER },
-    Effect.flatMap(changeMany(queue.store, queue.keys, how), total)
-  )
+  inBulk(queue, { state: "failed", isRetry: how === "retry", addedUpTo: Number.MAX_SAFE_INTEGER })
 
 /** Removes the jobs in a state that were added up to a revision. */
 const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
@@ -112,7 +105,7 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
     const name = bulkStates.find((one) => keys[one] === prefix)
     removed += yield* name === undefined
       ? inTransactions
-      : inBulk(queue, { state: name, isRetry: false, addedUpTo: upTo }, inTransactions)
+      : inBulk(queue, { state: name, isRetry: false, addedUpTo: upTo })
   }
   return removed
 })
@@ -174,6 +167,6 @@ export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: De
       : Txn.revision(key).is(revision)
     return [when(isUnused, Txn.all(Txn.delete(key)))]
   })
-  yield* run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))
+  yield* run(store, Txn.delete(keys.paused))
   return removed + records
 })

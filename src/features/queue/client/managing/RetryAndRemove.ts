@@ -80,7 +80,7 @@ export const changeOne = Effect.fnUntraced(function*(
 
 /**
  * Removes a job, even a running one, whose worker learns of that at once. Returns false if the job
- * has already ended. Below feature level 5, its running descendants go on.
+ * has already ended.
  */
 export const cancel = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
   const { keys, store } = queue
@@ -89,9 +89,8 @@ export const cancel = Effect.fnUntraced(function*(queue: QueueClient, id: string
     if (place === undefined) return yield* new JobNotFound({ queue: keys.name, id })
     if (place.state === "completed" || place.state === "failed") return false
     const result = yield* queue.sendCancel({ place: place.entry.key, revision: place.entry.createRevision })
-    if (result?.last !== undefined) yield* followed(store, { queue: keys.name, id })
-    if (result?.count === 1) return true
-    if (result === undefined && (yield* store.txn(changing(store, keys, place, "remove"))).succeeded) return true
+    if (result.last !== undefined) yield* followed(store, { queue: keys.name, id })
+    if (result.count === 1) return true
   }
 })
 

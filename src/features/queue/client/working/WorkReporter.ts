@@ -106,7 +106,7 @@ export class WorkReporter {
     if (batch[0]?.wasParked === true) this.#fullSinceMs = undefined
     if (wasRefused) this.parked.retryOldest()
     if (!jobs.hasPrefetched) this.wake()
-    if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
+    if (capacity > 0) this.#lease.answered(sent.success.isRegistered)
   })
 
   /**

@@ -50,7 +50,7 @@ const sizeOf = (store: Keys, keys: QueueKeys, series: string): number =>
 const placedBelow = ({ keys, store }: RuleContext, prefix: string, series: string, count: number): Array<Placed> =>
   store.first(prefix + series, count).flatMap(({ key }) => {
     const id = key.slice(prefix.length)
-    const stored = store.placeOf?.(keys, id)
+    const stored = store.placeOf(keys, id)
     const job = stored && { id, stored, header: Records.decodeHeader(stored.value) }
     return job !== undefined && seriesOfJob(store, job) === series ? [job] : []
   })
@@ -178,7 +178,7 @@ const replace = (context: RuleContext, series: string, job: Placed): void => {
  */
 const releaseNext = (context: RuleContext, series: string): void => {
   const { keys, moves, store } = context
-  const released = store.placeOf?.(keys, series + read(store, keys, series).next)?.key ?? ""
+  const released = store.placeOf(keys, series + read(store, keys, series).next)?.key ?? ""
   if (released.startsWith(keys.waiting) || released.startsWith(keys.waitingInGroups)) return
   const job = placedBelow(context, keys.held, series, jobsMax).at(-1)
   if (job === undefined || isRunning(context, series)) return

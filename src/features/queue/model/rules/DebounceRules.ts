@@ -13,7 +13,7 @@ import { continuesAttempt } from "./WakeRules.ts"
  * enough, because it is also 0 while the job waits in a step.
  */
 const unbegun = (store: Keys, keys: QueueKeys, series: string, id: string): Stored | undefined => {
-  const place = store.placeOf?.(keys, id)
+  const place = store.placeOf(keys, id)
   const isOrdered = hasFeature(store, "debounceOrder")
   const isHeld = isOrdered && place?.key.startsWith(keys.held) === true
   if (place === undefined || (place.key.startsWith(keys.blocked) && !isHeld)) return undefined

@@ -66,12 +66,12 @@ const dispatch = (
   { attempts, capacity, worker }: Records.Receiver,
   { hasAsked, prefetch }: { readonly hasAsked: boolean; readonly prefetch: number }
 ): void => {
-  const { dispatchMax, keys, store } = context
+  const { keys, store } = context
   const room = capacity - store.count(keys.runningAt(worker, ""))
   const limits = RateLimits.inForce(store, keys)
   const allowance = RateLimits.allowance(store, keys, limits)
   const wanted = limits.length === 0 && allowance === Infinity ? room + prefetch : Math.min(room, allowance)
-  const count = store.get(keys.paused) === undefined ? Math.min(wanted, dispatchMax) : 0
+  const count = store.get(keys.paused) === undefined ? Math.min(wanted, jobsMax) : 0
   const jobs: Array<DispatchedJob> = []
   const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
   const rate = count > 0 ? GroupRates.inForce(store, keys) : undefined

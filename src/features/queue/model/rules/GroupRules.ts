@@ -66,7 +66,7 @@ const holders = (store: Keys, keys: QueueKeys, group: string, count: number = tu
   for (let from = turns, read = 0; read < turnsMax && found.length < count; read += holdersMax) {
     const page = store.first(turns, holdersMax, from)
     for (const { key } of page) {
-      const job = store.placeOf?.(keys, key.slice(turns.length))
+      const job = store.placeOf(keys, key.slice(turns.length))
       const holder = job?.key.startsWith(keys.waiting) === true ? toHolder(store, keys, job) : undefined
       if (holder?.header.options?.group?.name === group) found.push(holder)
       from = `${key}\0`

@@ -11,10 +11,8 @@ import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "../Queu
 import { encodeFailure, encodeHeader, encodeOutcome } from "../QueueRecords.ts"
 
 export interface Writer {
-  /**
-   * The feature level whose rules apply. It is absent if a client's transaction does the writes.
-   */
-  readonly level?: number
+  /** The feature level whose rules apply. */
+  readonly level: number
   readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
   readonly delete: (key: string) => void
 }
@@ -31,16 +29,12 @@ export interface Stored {
 export interface Keys extends Writer {
   /** The revision of the command. */
   readonly revision: number
-  readonly level: number
   readonly get: (key: string) => Stored | undefined
-  /**
-   * Returns the first `count` keys below a prefix, starting at the key `from` if given. Rules below
-   * feature level 4 don't pass `from`.
-   */
+  /** Returns the first `count` keys below a prefix, starting at the key `from` if given. */
   readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
   readonly count: (prefix: string) => number
   /** Returns the key of a job that waits or is delayed. */
-  readonly placeOf?: (keys: QueueKeys, id: string) => Stored | undefined
+  readonly placeOf: (keys: QueueKeys, id: string) => Stored | undefined
   /** Updates a job's flow after the job has ended. It is present from feature level 4 on. */
   readonly follow?: (id: string) => void
   /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */

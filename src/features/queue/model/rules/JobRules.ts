@@ -1,11 +1,9 @@
 /**
  * The rules of job queues execute a command, using only the command and the keys of its queue.
- * Every server runs them, so what they compute must not change within a feature level. Below
- * feature level 3, clients run them instead (`OldServerFallback.ts`).
+ * Every server runs them, so what they compute must not change within a feature level.
  */
 import type { Action, JobCommand, NewJob } from "../JobCommands.ts"
 import { type JobResult, noResult } from "../JobResults.ts"
-import { jobsMax } from "../Limits.ts"
 import * as Records from "../QueueRecords.ts"
 import * as Attempts from "./AttemptRules.ts"
 import * as Dispatch from "./DispatchRules.ts"
@@ -21,8 +19,8 @@ export class Rules {
   readonly #context: RuleContext
   readonly moves: Moves
 
-  constructor(store: Keys, command: Omit<JobCommand, "action">, limit: number = jobsMax) {
-    this.#context = new RuleContext(store, command, limit)
+  constructor(store: Keys, command: Omit<JobCommand, "action">) {
+    this.#context = new RuleContext(store, command)
     this.moves = this.#context.moves
   }
 

@@ -113,7 +113,7 @@ export const send = (store: Keys, keys: QueueKeys, moves: Moves, sent: Message, 
   const inbox = new Inbox(store, keys.stepsOf(id), job, name, timeMs)
   // Replace a refused message only while the job doesn't run, because the worker that runs it may
   // be about to accept that message.
-  const mayReplace = key === undefined && (store.placeOf?.(keys, id) ?? store.get(keys.endOf(id))) !== undefined
+  const mayReplace = key === undefined && (store.placeOf(keys, id) ?? store.get(keys.endOf(id))) !== undefined
   const place = name === overrun ? 1 : (mayReplace ? inbox.takeRefused() : undefined) ?? admit(inbox, sent)
   if (place === undefined) return { count: 0, last: id }
   inbox.put(pathOf("message", name, place), message)

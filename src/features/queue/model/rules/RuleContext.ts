@@ -1,6 +1,6 @@
 /** The state that the rules of a queue share during one command. */
 import { type JobCommand, weightOf } from "../JobCommands.ts"
-import { timeMax } from "../Limits.ts"
+import { jobsMax, timeMax } from "../Limits.ts"
 import { keysOf, type QueueKeys } from "../QueueKeys.ts"
 import { givesTurns } from "../QueueRecords.ts"
 import { type Keys, Moves } from "./JobMoves.ts"
@@ -10,21 +10,17 @@ export class RuleContext {
   readonly keys: QueueKeys
   readonly timeMs: number
   readonly moves: Moves
-  /** The most jobs that the command dispatches. */
-  readonly dispatchMax: number
   /**
    * The work that the command may still do on maintenance, such as moving due jobs, where a plain
    * job costs 1 (`weightOf`). The leader does the rest in later commands.
    */
-  budget: number
+  budget: number = jobsMax
 
-  constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number) {
+  constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">) {
     this.store = store
     this.keys = keysOf(queue)
     this.timeMs = Math.min(timeMs, timeMax)
     this.moves = new Moves(store, this.keys, store.revision - 1)
-    this.dispatchMax = limit
-    this.budget = limit
   }
 
   /** Deletes a job's key, and subtracts the job's cost from `budget`. */
@@ -36,6 +32,6 @@ export class RuleContext {
 
 /**
  * Returns true if a worker of an earlier version decides which jobs of groups run next. The servers
- * must then leave that decision to the worker.
+ * must then leave that decision to the worker. Only stored logs have such workers.
  */
 export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)

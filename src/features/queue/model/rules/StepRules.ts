@@ -68,9 +68,9 @@ export const resumed = (store: Keys, header: JobHeader): JobHeader => {
  */
 const newerPaths: ReadonlyArray<string> = ["failed/", "attempt/", "+sleep/", "+wait/", "ended/"]
 
-export const isNewer = (worker: string): boolean => worker.endsWith(readsHistories)
+const isNewer = (worker: string): boolean => worker.endsWith(readsHistories)
 
-export const wouldMisread = (store: Keys, keys: QueueKeys, worker: string, id: string): boolean => {
+const wouldMisread = (store: Keys, keys: QueueKeys, worker: string, id: string): boolean => {
   if (isNewer(worker) || !hasFeature(store, "histories") || store.get(keys.log(id)) === undefined) return false
   const since = store.get(keys.job(id))?.createRevision ?? Infinity
   return newerPaths.some((path) => store.first(keys.stepsOf(id) + path, 1).some(({ revision }) => revision > since))
@@ -104,7 +104,7 @@ export const suspendedPlace = (
   id: string,
   only?: StoredOptions["suspended"]
 ): Stored | undefined => {
-  const place = hasFeature(store, "steps") ? store.placeOf?.(keys, id) : undefined
+  const place = hasFeature(store, "steps") ? store.placeOf(keys, id) : undefined
   const reason = place?.key.startsWith(keys.delayed) === true ? decodeHeader(place.value).options?.suspended : undefined
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }
@@ -119,7 +119,7 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
     store.delete(suspended.key)
     const header = decodeHeader(suspended.value)
     moves.wait(id, header, wokenPlace(store, keys, id, header))
-  } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
+  } else if (store.placeOf(keys, id) === undefined) store.put(unreadKey(keys, id), "")
 }
 
 /**
@@ -140,7 +140,7 @@ export const send = (
   const has = (kind: Kind): boolean => (store.get(stepKey(keys, id, kind, name))?.revision ?? 0) > job.createRevision
   // Replace a refused message only while the job doesn't run, because the worker that runs it may
   // be about to accept that message.
-  const isRefused = has("refused") && !has("end") && (store.placeOf?.(keys, id) ?? store.get(keys.endOf(id)))
+  const isRefused = has("refused") && !has("end") && (store.placeOf(keys, id) ?? store.get(keys.endOf(id)))
   if (isRefused) store.delete(stepKey(keys, id, "refused", name))
   else if (has("message") && name !== overrun) return { count: 0, last: id }
   if (!fits(key)) throw new Error("the id of the job and the name of the message must fit into a key")

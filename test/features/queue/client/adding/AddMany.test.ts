@@ -12,7 +12,6 @@ import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import { TooLarge } from "../../../../../src/services/errors/RaftErrors.ts"
 import { whileTimePasses } from "../../../../../src/testing/TestCluster.ts"
 import {
-  alsoAtLevels,
   fill,
   inBackground,
   Link,
@@ -99,7 +98,7 @@ const busy = Effect.gen(function*() {
 })
 
 describe("drain", () => {
-  alsoAtLevels(2).effect("removes the jobs that wait or are delayed, and no others", () =>
+  it.effect("removes the jobs that wait or are delayed, and no others", () =>
     Effect.gen(function*() {
       const { mayEnd, queue } = yield* busy
       assert.strictEqual(yield* whileTimePasses(queue.drain), 350)
@@ -127,7 +126,7 @@ describe("drain", () => {
 })
 
 describe("delete", () => {
-  alsoAtLevels(2).effect("refuses while a job runs, and with force leaves no key", () =>
+  it.effect("refuses while a job runs, and with force leaves no key", () =>
     Effect.gen(function*() {
       const { queue, store, worker } = yield* busy
       assert.deepInclude(yield* Effect.flip(whileTimePasses(queue.delete())), { _tag: "QueueBusy", running: 1 })

@@ -14,7 +14,7 @@ import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
-import { inBackground, startQueues, storeUpTo } from "../../QueueProcesses.ts"
+import { inBackground, startQueues } from "../../QueueProcesses.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -159,17 +159,6 @@ describe("a flow", () => {
       yield* inBackground(parts.work((payload) => Effect.succeed(payload.repeat(700_000))))
       yield* inBackground(jobs.work((_, { children }) => Effect.succeed(`${children.join("").length}`)))
       assert.strictEqual(yield* run(jobs.run("root", { children: many(3) })), "2100000")
-    }))
-
-  it.effect("is refused below feature level 3", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.make({ size: 1, stateMachine: storeUpTo(() => 2), seed: 1 })
-      const store = KeyValueClient.make(cluster.client)
-      const jobs = yield* Effect.provideService(JobQueue.make({ name: "jobs" }), KeyValueClient.KeyValueClient, store)
-      yield* TestClock.adjust("2 seconds")
-      const error = yield* run(Effect.flip(jobs.add("root", { children: many(1) })))
-      assert.match(error.message, /^not applied: flows need feature level 3/)
-      assert.deepStrictEqual((yield* run(store.range({ prefix: "_titan/" }))).items, [])
     }))
 
   it.effect("adds nothing if the id of a child is taken, even in a late part", () =>

@@ -16,7 +16,7 @@ import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import * as Database from "../../../../../src/features/sql/Database.ts"
 import { OutcomeUnknown } from "../../../../../src/services/errors/RaftErrors.ts"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
-import { fill, inBackground, queueOver, startQueuesWith, storeUpTo } from "../../QueueProcesses.ts"
+import { fill, inBackground, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
 import { allowStepsInWork } from "./olderWork.ts"
 import { databases, start, startWith } from "./stepCluster.ts"
 
@@ -237,29 +237,6 @@ describe("a step", () => {
       )
       yield* Effect.andThen(run(jobs.add("")), TestClock.adjust("40 seconds"))
       assert.deepStrictEqual(seen, ["a", "a"])
-    }))
-
-  it.effect("runs once right after an upgrade from feature level 2", () =>
-    Effect.gen(function*() {
-      let level = 2
-      const { cluster, jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => level) })
-      const working = jobs.workflow((_, job) => job.step("a", Effect.delay(note("runs"), 50)), {
-        attempts: 100,
-        backoff: 200
-      })
-      yield* Effect.andThen(inBackground(working), run(jobs.add("", { attempts: 100 })))
-      level = 4
-      yield* run(Effect.forEach(cluster.ids, (id) => Effect.andThen(cluster.crash(id), cluster.restart(id))))
-      yield* TestClock.adjust("20 seconds")
-      assert.deepStrictEqual(seen, ["runs"])
-    }))
-
-  it.effect("does not run with servers of feature level 3, and says why", () =>
-    Effect.gen(function*() {
-      const { jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => 3) })
-      yield* inBackground(jobs.workflow((_, job) => job.step("a", note("runs"))))
-      assert.include((yield* Effect.flip(run(jobs.run("")))).message, "steps need feature level 4; upgrade")
-      assert.isEmpty(seen)
     }))
 })
 

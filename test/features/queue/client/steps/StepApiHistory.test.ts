@@ -7,7 +7,7 @@ import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestCluster from "../../../../../src/testing/TestCluster.ts"
-import { inBackground, storeUpTo } from "../../QueueProcesses.ts"
+import { inBackground } from "../../QueueProcesses.ts"
 import { allowStepsInWork } from "./olderWork.ts"
 import { databases, start, startWith } from "./stepCluster.ts"
 
@@ -104,21 +104,6 @@ describe("the history of a job", () => {
       }))
       yield* Effect.ignore(run(jobs.run("", { attempts: 3, backoff: 0 })))
       assert.deepStrictEqual(seen, [1, 2, 3])
-    }))
-
-  it.effect("has one message of a name at feature level 4, and says why", () =>
-    Effect.gen(function*() {
-      const { jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => 4) })
-      yield* run(jobs.add("", { id: "a" }))
-      yield* note(yield* Effect.flip(run(jobs.send("a", "go", "keyed", { key: "k" }))))
-      assert.isTrue(yield* run(jobs.send("a", "go", "plain")))
-      yield* inBackground(jobs.work((_, job) => {
-        const go = Effect.map(job.waitFor("go", { timeout: 1 }), Option.getOrNull)
-        return Effect.tap(go, Effect.catch(go, note))
-      }))
-      assert.strictEqual(yield* run(jobs.result("a")), "plain")
-      assert.lengthOf(seen, 2)
-      for (const error of seen) assert.match(String(error), /Malformed: not applied: .* need feature level 5; upgrade/)
     }))
 })
 

@@ -9,7 +9,7 @@ import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import { whileTimePasses } from "../../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startQueues } from "../../QueueProcesses.ts"
+import { inBackground, startQueues } from "../../QueueProcesses.ts"
 
 const keys = keysOf("jobs")
 
@@ -22,7 +22,7 @@ const logKeys = (store: KeyValueClient.Service) =>
 const long = (i: number) => `${i} ${"é".repeat(500)}`
 
 describe("the log of a job", () => {
-  alsoAtLevels(2).effect("has the lines of all attempts, and goes with the record", () =>
+  it.effect("has the lines of all attempts, and goes with the record", () =>
     Effect.gen(function*() {
       const { queue: open, store } = yield* startQueues
       const queue = yield* open({ backoff: 0 })

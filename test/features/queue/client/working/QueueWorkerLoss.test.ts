@@ -9,7 +9,7 @@ import { countJobs } from "../../../../../src/features/queue/client/PersistedQue
 import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import { KeyValueClient } from "../../../../../src/layers/kv/KeyValueClient.ts"
 import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
+import { inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
 
 /** Starts a worker whose jobs take a minute. */
 const start = Effect.gen(function*() {
@@ -35,7 +35,7 @@ const start = Effect.gen(function*() {
 })
 
 describe("a worker", () => {
-  alsoAtLevels(2, 3).effect("stops a job that another one has taken over, and goes on", () =>
+  it.effect("stops a job that another one has taken over, and goes on", () =>
     Effect.gen(function*() {
       const { begin, die, jobs, link, log, work } = yield* start
       yield* Effect.all([begin(jobs.add("a")), die, work("second", new Link()), TestClock.adjust("2 seconds")])
@@ -64,7 +64,7 @@ describe("a worker", () => {
 })
 
 describe("the job of a dead worker", () => {
-  alsoAtLevels(2).effect("waits, in every count and list", () =>
+  it.effect("waits, in every count and list", () =>
     Effect.gen(function*() {
       const { begin, die, jobs, store } = yield* start
       yield* Effect.all([begin(jobs.add("a", { id: "a" })), die])

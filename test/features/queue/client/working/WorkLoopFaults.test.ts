@@ -11,9 +11,7 @@ import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import { encodeHeader } from "../../../../../src/features/queue/model/QueueRecords.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import { whileTimePasses } from "../../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, fill, inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
-
-const atLevels = alsoAtLevels(2)
+import { fill, inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
 
 const start = startQueuesWith({ size: 1 })
 
@@ -70,7 +68,7 @@ describe("a job that the schema of a worker refuses", () => {
   const payload = Schema.String.check(Schema.isPattern(/^email/))
 
   for (const attempts of [1, 10]) {
-    atLevels.effect(
+    it.effect(
       `waits for a worker that knows it, and keeps its ${attempts} attempts`,
       () =>
         Effect.gen(function*() {
@@ -108,7 +106,7 @@ describe("a job that the schema of a worker refuses", () => {
 describe("a full store", () => {
   const startFull = startQueuesWith({ size: 1, storeBytesMax: 1 << 20 })
 
-  atLevels.effect("keeps the id of a job reserved that ends meanwhile", () =>
+  it.effect("keeps the id of a job reserved that ends meanwhile", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* startFull
       const jobs = yield* queue()
@@ -137,7 +135,7 @@ describe("a full store", () => {
     }))
 })
 
-atLevels.effect(
+it.effect(
   "a worker that was cut off for longer than its lease keeps a finished job that nobody has taken",
   () =>
     Effect.gen(function*() {

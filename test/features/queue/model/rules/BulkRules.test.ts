@@ -10,7 +10,7 @@ import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import { unreadable } from "../../../../../src/services/machine/encoding/Reply.ts"
 import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.ts"
 import { make } from "../../../../layers/kv/store/coordinated.ts"
-import { alsoAtLevels, inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
+import { inBackground, Link, queueOver, startQueuesWith } from "../../QueueProcesses.ts"
 
 const start = Effect.gen(function*() {
   const { cluster, store } = yield* startQueuesWith({ size: 1 })
@@ -52,7 +52,7 @@ describe("many jobs", () => {
       assert.isAbove(link.writes - before, 6)
     }))
 
-  alsoAtLevels(3).effect("are retried, removed and deleted after their end", () =>
+  it.effect("are retried, removed and deleted after their end", () =>
     Effect.gen(function*() {
       const { left, queue } = yield* start
       yield* run(queue.addMany(Array.from({ length: 400 }, (_, i) => ({ payload: `${i}`, id: `${i}`, attempts: 1 }))))

@@ -10,7 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
 import { keysOf } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import { whileTimePasses } from "../../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, Link, queueOver, startCluster, startQueues } from "../../QueueProcesses.ts"
+import { inBackground, Link, queueOver, startCluster, startQueues } from "../../QueueProcesses.ts"
 
 const hourMs = 3_600_000
 
@@ -48,7 +48,7 @@ describe("the limit of a worker", () => {
       assert.strictEqual(starts.length, 17 + 4)
     }))
 
-  alsoAtLevels(2).effect("holds in any stretch of its time, for all workers together", () =>
+  it.effect("holds in any stretch of its time, for all workers together", () =>
     Effect.gen(function*() {
       const { add, most, source, starts, work } = yield* setUp()
       for (let i = 0; i < 2; i++) yield* work({ jobs: 3, per: "4 seconds" })
@@ -141,7 +141,7 @@ describe("the limit of a worker", () => {
 })
 
 describe("RetryLater", () => {
-  alsoAtLevels(2).effect("delays a job without using up an attempt", () =>
+  it.effect("delays a job without using up an attempt", () =>
     Effect.gen(function*() {
       const queue = yield* (yield* startQueues).queue({ attempts: 1 })
       const at = new Date((yield* Clock.currentTimeMillis) + 10_000)

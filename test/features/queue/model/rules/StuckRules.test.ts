@@ -7,11 +7,10 @@ import { whileTimePasses as run } from "../../../../../src/testing/TestCluster.t
 import { quietly } from "../../../../layers/storageDirectory.ts"
 import { start } from "../../../../promise/jobCluster.ts"
 import { startWith } from "../../client/steps/stepCluster.ts"
-import { storeUpTo } from "../../QueueProcesses.ts"
 import { mismatch, renamedStep } from "../../stuckJobs.ts"
 
-const startStuck = Effect.fnUntraced(function*(level: number, group?: string) {
-  const { jobs } = yield* startWith({ stateMachine: storeUpTo(() => level) })
+const startStuck = Effect.fnUntraced(function*(group?: string) {
+  const { jobs } = yield* startWith({})
   const workflow = renamedStep()
   yield* run(jobs.add("", { id: "a", group }))
   yield* Effect.forkScoped(jobs.workflow(workflow.perform))
@@ -22,16 +21,16 @@ const startStuck = Effect.fnUntraced(function*(level: number, group?: string) {
 })
 
 describe("a stuck job", () => {
-  it.effect.each([5, 6])(
-    "uses no attempt, pauses, and goes on with code that fits (level %i)",
-    (level) =>
+  it.effect(
+    "uses no attempt, pauses, and goes on with code that fits",
+    () =>
       Effect.gen(function*() {
-        const { code, job, jobs, runs } = yield* startStuck(level)
+        const { code, job, jobs, runs } = yield* startStuck()
         assert.strictEqual(job.attempts, 0)
         assert.include(job.error, "expected step \"ship\", but got step \"pack\"")
         assert.isBelow(runs.length, 10)
         const { stuck } = yield* run(jobs.counts)
-        assert.deepStrictEqual<unknown>([job.stuck, stuck], level === 6 ? [mismatch, 1] : [undefined, undefined])
+        assert.deepStrictEqual<unknown>([job.stuck, stuck], [mismatch, 1])
         code.isRolledBack = true
         yield* TestClock.adjust("1 minute")
         assert.strictEqual(yield* run(jobs.result("a")), "ship")
@@ -41,7 +40,7 @@ describe("a stuck job", () => {
 
   it.effect.each([undefined, "g"])("lets later jobs go first (group %s)", (group) =>
     Effect.gen(function*() {
-      const { jobs, runs } = yield* startStuck(6, group)
+      const { jobs, runs } = yield* startStuck(group)
       yield* TestClock.adjust("1 minute")
       yield* run(jobs.pause)
       yield* TestClock.adjust("70 seconds")
@@ -56,7 +55,7 @@ describe("a stuck job", () => {
     "is not counted after %s",
     (change) =>
       Effect.gen(function*() {
-        const { jobs } = yield* startStuck(6)
+        const { jobs } = yield* startStuck()
         yield* run(change === "cancel" ? Effect.asVoid(jobs.cancel("a")) : jobs[change]("a"))
         yield* TestClock.adjust("3 seconds")
         assert.notProperty(yield* run(jobs.counts), "stuck")
@@ -85,11 +84,4 @@ describe("a stuck job", () => {
     assert.deepInclude(await jobs.counts(), { completed: 3 })
     assert.deepStrictEqual(seen, ["unpatched", "patched"])
   })
-
-  it.effect("can't be restarted below level 6", () =>
-    Effect.gen(function*() {
-      const { jobs } = yield* startStuck(5)
-      const { message } = yield* run(Effect.flip(jobs.restart("a")))
-      assert.include(message, "not applied: restarts need feature level 6")
-    }).pipe(quietly))
 })

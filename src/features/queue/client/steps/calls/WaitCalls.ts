@@ -9,7 +9,6 @@ import { types } from "node:util"
 import * as Arguments from "../../../../../layers/kv/Arguments.ts"
 import type { Format } from "../../../../../layers/kv/client/TypedValues.ts"
 import * as Durations from "../../../../../services/options/Durations.ts"
-import { firstLevel } from "../../../../../support/Features.ts"
 import { timeMax } from "../../../model/Limits.ts"
 import { parsePath, pathOf, timedOut } from "../../../model/StepRecords.ts"
 import { Unrecoverable } from "../../JobErrors.ts"
@@ -122,10 +121,7 @@ class MessageWait {
   }
 
   readonly #open = Effect.fnUntraced(function*(this: MessageWait, id: string, timeout: Until | undefined) {
-    const { journal, queue } = this.#run
-    if (this.#own > 1) {
-      yield* journal.patiently(queue.requireLevel(firstLevel.messageQueues, "several waits for messages of one name"))
-    }
+    const { journal } = this.#run
     if (this.#isBehindOther) {
       yield* this.#run.rules.onLostWait(this.#refuse())
       yield* this.#run.worker.steps.warnOnce(

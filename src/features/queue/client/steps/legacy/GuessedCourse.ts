@@ -2,6 +2,8 @@
  * Lets a handler of `queue.work` go on when its calls (steps, sleeps and waits) don't match the
  * job's history, as after a deployment. The replay waits a while for the missing call, and then
  * *jumps*: it leaves the recorded order, and finds the stored outcomes by name.
+ *
+ * Only stored jobs need this: those whose steps began in `queue.work` (`ReleasedRules.ts`).
  */
 import * as Effect from "effect/Effect"
 import { parsePath } from "../../../model/StepRecords.ts"

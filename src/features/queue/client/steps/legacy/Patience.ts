@@ -2,6 +2,8 @@
  * Decides how long a replay waits for the handler to make a call (a step, sleep or wait) that an
  * earlier run of the handler made. The call can be missing because slow code outside of steps comes
  * before it, or because the handler has changed and will never make it.
+ *
+ * Only stored jobs need this: those whose steps began in `queue.work` (`ReleasedRules.ts`).
  */
 import { changedWorkMs, missingCallMs } from "../../../model/Limits.ts"
 import type { Blocked } from "../order/Replay.ts"

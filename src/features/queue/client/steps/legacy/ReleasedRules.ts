@@ -1,6 +1,8 @@
 /**
  * The rules for steps in `queue.work`. They can run a failed step again after its compensation, so
  * they only finish jobs whose steps have already begun.
+ *
+ * This folder serves stored data. Earlier releases began such jobs, and a job can wait for years.
  */
 import * as Effect from "effect/Effect"
 import { hasRetries, policyOf } from "../../RetryBackoff.ts"

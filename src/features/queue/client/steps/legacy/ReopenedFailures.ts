@@ -7,6 +7,8 @@
  * handler has failed with that error or right after it. Or the error may be *misread*: the copy
  * lacks a part, such as the class, so the handler may have treated it differently from the
  * original.
+ *
+ * Only stored jobs need this: those whose steps began in `queue.work` (`ReleasedRules.ts`).
  */
 import * as Array from "effect/Array"
 import * as Cause from "effect/Cause"

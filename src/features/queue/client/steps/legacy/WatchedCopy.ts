@@ -2,6 +2,8 @@
  * The copy of a step's stored error, which a handler of `queue.work` gets when it runs again. The
  * copy records when the handler looks at a part that was not stored, because only then can the
  * handler treat the copy differently from the original.
+ *
+ * Only stored jobs need this: those whose steps began in `queue.work` (`ReleasedRules.ts`).
  */
 import * as Cause from "effect/Cause"
 import type { ErrorClass } from "../../../model/JobOptions.ts"

@@ -10,7 +10,6 @@ import { createHash } from "node:crypto"
 import * as Txn from "../../../../../layers/kv/client/Txn.ts"
 import { valueBytesMax } from "../../../../../layers/kv/model/Limits.ts"
 import { isPassing, isTagged, retrying } from "../../../../../services/retries/Retry.ts"
-import { firstLevel } from "../../../../../support/Features.ts"
 import { roomMs } from "../../../model/Limits.ts"
 import { decodeStep, encodeOrdered, parsePath, type StepRecord, unreadKey } from "../../../model/StepRecords.ts"
 import type { HeldJob } from "../../HeldJobs.ts"
@@ -136,7 +135,7 @@ export class StepJournal {
   #read(cached: StepLookup.StoredSteps | undefined): Effect.Effect<StepLookup.StoredSteps, StepError> {
     const read = StepLookup.read(this.#queue, this.#job.id, this.#isHeld, cached)
     return Effect.flatMap(
-      this.patiently(Effect.andThen(this.#queue.requireLevel(firstLevel.steps, "steps"), read)),
+      this.patiently(read),
       (stored) => stored === undefined ? this.lost : Effect.succeed(stored)
     )
   }

@@ -13,7 +13,7 @@ it.effect("a cached history gets only new records, and is dropped once one has g
   Effect.gen(function*() {
     const { store } = yield* startQueuesWith({ size: 1 })
     const keys = keysOf("jobs")
-    const queue = new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), keys)
+    const queue = yield* QueueClient.make(store, new LeaderClock(store, yield* Clock.Clock), keys.name)
     const put = (...paths: Array<string>) =>
       run(Effect.forEach(paths, (path) => store.put(keys.stepsOf("a") + path, "0 1")))
     yield* run(store.put(keys.job("a"), "1"))
