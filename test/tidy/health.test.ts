@@ -12,7 +12,7 @@ import type { SilentMember } from "../../src/services/status/KeptVoters.ts"
 import type { ServerStatus } from "../../src/services/status/ServerStatus.ts"
 import { explanations } from "../../src/ui/dashboard/overview/Help.ts"
 import { findProblems } from "../../src/ui/dashboard/overview/Problems.ts"
-import { blocked, down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../ui/overview/views.ts"
+import { blocked, down, leaderless, peer, surveyOf, timeMs, up, view } from "../ui/overview/views.ts"
 import { assertNone, files, read } from "./tree.ts"
 
 const table: Readonly<Record<Name, Problem>> = problems
@@ -48,11 +48,12 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   disksStopWrites: withLeader({ disk: "full" }),
   notAsked: withThird(blocked("n3", "NotAsked")),
   otherServer: withThird(blocked("n3", "OtherServer")),
-  expired: withThird(silent("n3", "its certificate is not trusted: it has expired")),
-  early: withThird(silent("n3", "its certificate is not trusted: it is not valid yet")),
-  otherHost: withThird(silent("n3", "its certificate is for another host: 10.0.0.1")),
-  otherCa: withThird(silent("n3", "its certificate is not trusted: it is not from a CA that is trusted here")),
-  withoutTls: withThird(silent("n3", "it does not speak TLS: use http:// for it")),
+  expired: withThird(blocked("n3", "Expired")),
+  early: withThird(blocked("n3", "NotYetValid")),
+  otherHost: withThird(blocked("n3", "OtherHost")),
+  otherCa: withThird(blocked("n3", "OtherCa")),
+  withoutTls: withThird(blocked("n3", "WithoutTls")),
+  oldRelease: withThird(blocked("n3", "OldRelease")),
   refused: withThird(blocked("n3", "Refused")),
   unknownEndpoint: withThird({ ...down("n3", 9000), member: null }),
   outOfReach: withThird(down("n3", 0)),

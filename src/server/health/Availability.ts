@@ -93,6 +93,7 @@ const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found,
     ["otherHost", is("OtherHost")],
     ["otherCa", is("OtherCa")],
     ["withoutTls", is("WithoutTls")],
+    ["oldRelease", is("OldRelease")],
     ["refused", isRefusal],
     // The URL that the CLI command has asked belongs to no member. It may be that of a server which
     // `titan recover` has replaced. Reporting it as down would invite the operator to start that

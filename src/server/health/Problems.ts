@@ -176,6 +176,12 @@ export const problems = {
     text: "{servers} {have} no TLS at a URL with https://",
     advice: "use http:// in the URL, or start the server with --tls-cert, --tls-key and --tls-ca"
   },
+  oldRelease: {
+    ...warn("servers", "server-down"),
+    text: "the release of {servers} is too old for this program",
+    advice: "upgrade the servers (docs/operations/change.md#upgrade), or use the titan of their release",
+    isOfCommand: true
+  },
   refused: {
     ...warn("servers", "server-down"),
     text: "{servers} refused this client",

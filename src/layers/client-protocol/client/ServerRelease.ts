@@ -9,10 +9,11 @@ import type { Connection } from "../../../services/client/Connection.ts"
 
 const tooOld = /^0\.[0-6]\./
 
-const refuseOld = (release: string): Effect.Effect<void, Unreachable> =>
-  tooOld.test(release)
-    ? Effect.fail(new Unreachable({ reason: `it runs Titan ${release}`, obstacle: "OldRelease", isUnauthorized: true }))
-    : Effect.void
+const refuseOld = (release: string): Effect.Effect<void, Unreachable> => {
+  if (!tooOld.test(release)) return Effect.void
+  const reason = `it runs Titan ${release}, so upgrade the servers first, or use a client of that release`
+  return Effect.fail(new Unreachable({ reason, obstacle: "OldRelease", isUnauthorized: true }))
+}
 
 /**
  * Checks a new connection, before it carries any request of the caller. `announced` is the release

@@ -32,7 +32,7 @@ describe("a client", () => {
         const ended = yield* Effect.flip(Stream.runDrain(RaftClient.subscribe(client, Uint8Array.of(7))))
         assert.isFalse(ended.canRetry)
         for (const { message } of [error, ended]) {
-          assert.include(message, "upgrade the servers first")
+          assert.include(message, "needs servers of Titan 0.7.0 or later")
           assert.include(message, `n1: it runs Titan ${release}`)
         }
       })
