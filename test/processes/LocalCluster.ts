@@ -11,6 +11,7 @@ import { randomInt } from "node:crypto"
 import { once } from "node:events"
 import { createServer } from "node:net"
 import { join, resolve } from "node:path"
+import type { Archiving } from "../../src/services/status/NodeStatus.ts"
 
 const main = resolve(import.meta.dirname, "../../dist/main.js")
 
@@ -66,6 +67,13 @@ export interface Status {
   readonly term: number
   readonly leader: { readonly id: string; readonly url: string } | null
   readonly level?: number
+  readonly titanLevel?: number
+  readonly archive?: Archiving
+  readonly comparison?: {
+    readonly index: number
+    readonly diverged?: ReadonlyArray<unknown>
+    readonly disputed?: ReadonlyArray<unknown>
+  }
   readonly machineVersions?: ReadonlyArray<{ readonly machine?: string; readonly running: number }>
   readonly commitIndex: number
   readonly lastApplied: number

@@ -1,5 +1,5 @@
 /**
- * Three server processes that run releases or this version. All commands come from this version.
+ * Three server processes that run releases or this version.
  */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -11,7 +11,9 @@ import { join } from "node:path"
 import * as BackupFile from "../../src/layers/storage/backups/BackupFile.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Tools from "../tools/Tools.ts"
-import { firstOnNode26, processOf, type Version } from "./releases.ts"
+import * as LocalCluster from "./LocalCluster.ts"
+import type { Version } from "./releases.ts"
+import * as Releases from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 export const isReady = /follows a leader|leads the cluster/
@@ -23,9 +25,15 @@ export const titan = Effect.fnUntraced(function*(...args: ReadonlyArray<string>)
   return JSON.parse(stdout) as unknown
 })
 
-interface Server {
-  readonly status?: { readonly role: string; readonly commitIndex: number; readonly level?: number }
-}
+/** Returns the options for a process of a version, with the Node on which it was released. */
+export const processOf = (version: Version): Titan.Options => ({
+  ...Releases.processOf(version),
+  node: version.level >= Releases.firstOnNode26 ? process.execPath : Tools.pathOf("Node 24")
+})
+
+/** Runs a command of a version, which must succeed. */
+export const runAs = (version: Version, ...args: ReadonlyArray<string>): Effect.Effect<void> =>
+  Effect.map(Titan.run(args, processOf(version)), ({ code, stderr }) => assert.strictEqual(code, 0, stderr))
 
 export const flagsOf = (
   urls: ReadonlyArray<string>
@@ -41,15 +49,13 @@ export const eventually = <A>(effect: Effect.Effect<A>, isDone: (value: A) => bo
 /** Returns the status of each server, as soon as all of them answer and one leads. */
 const survey = (urls: ReadonlyArray<string>) =>
   eventually(
-    Effect.map(
-      Titan.runHere(["status", "--json", ...flagsOf(urls)]),
-      ({ stdout }) => (JSON.parse(stdout || "[]") as ReadonlyArray<Server>).map(({ status }) => status)
-    ),
+    Effect.forEach(urls, (url) => Effect.orElseSucceed(LocalCluster.status(url), () => undefined)),
     (all) => !all.includes(undefined) && all.filter((status) => status?.role === "Leader").length === 1
   )
 
+/** Returns Titan's feature level on each server. A machine that runs alone also has its own. */
 export const levels = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<number>> =>
-  Effect.map(survey(urls), (all) => all.map((status) => status?.level ?? 0))
+  Effect.map(survey(urls), (all) => all.map((status) => status?.titanLevel ?? status?.level ?? 0))
 
 /** Returns the status of the leader. */
 export const leading = (urls: ReadonlyArray<string>) =>
@@ -79,9 +85,34 @@ export const assertSameState = (urls: ReadonlyArray<string>, directories: Readon
   )
 }
 
+const takeSnapshot = (url: string): Effect.Effect<void> =>
+  Effect.promise(async () => {
+    const response = await fetch(`${url}/v1/snapshot`, { method: "POST" })
+    assert.isTrue(response.ok, await response.text())
+  })
+
+/** Waits until the servers have compared their states at the end of their logs, and found no fault. */
+const assertCompared = (urls: ReadonlyArray<string>): Effect.Effect<void> =>
+  Effect.map(
+    eventually(survey(urls), (all) => all.every((status) => status?.comparison?.index === status?.lastLogIndex)),
+    (all) =>
+      assert.isEmpty(
+        all.flatMap((status) => [status?.comparison?.diverged ?? [], status?.comparison?.disputed ?? []].flat())
+      )
+  )
+
+interface Options {
+  /** The flags of every start. */
+  readonly flags?: ReadonlyArray<string>
+  /** Further flags of the first start. */
+  readonly firstFlags?: ReadonlyArray<string>
+  readonly processOf?: typeof processOf
+}
+
 /** Starts the servers 0, 1 and 2, which are killed when the scope closes. */
 export const make = Effect.fnUntraced(
-  function*(versions: readonly [Version, Version, Version], flags: ReadonlyArray<string> = []) {
+  function*(versions: readonly [Version, Version, Version], options: Options = {}) {
+    const { firstFlags = [], flags = [] } = options
     const root = yield* temporaryDirectory
     const port = yield* Titan.freePorts(3)
     const urls = versions.map((_, i) => `http://127.0.0.1:${port + i}`)
@@ -100,8 +131,9 @@ export const make = Effect.fnUntraced(
         ...peers,
         ...flags,
         ...more
-      ], { ...processOf(version), node: version.level >= firstOnNode26 ? process.execPath : Tools.pathOf("Node 24") })
-    const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
+      ], (options.processOf ?? processOf)(version))
+    const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version, ...firstFlags))
+    for (const server of servers) yield* server.printed(isReady)
     const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
       Effect.suspend(() => {
         const server = servers[i] ?? assert.fail(`no server ${i}`)
@@ -116,7 +148,7 @@ export const make = Effect.fnUntraced(
     })
     const leader = Effect.map(survey(urls), (all) => all.findIndex((status) => status?.role === "Leader"))
     const takeSnapshots = (...at: ReadonlyArray<number>) =>
-      titan("snapshot", "take", ...flagsOf(urls.filter((_, i) => at.includes(i))))
+      Effect.forEach(urls.filter((_, i) => at.includes(i)), takeSnapshot, { concurrency: "unbounded" })
     return {
       urls,
       peers,
@@ -126,6 +158,10 @@ export const make = Effect.fnUntraced(
       start,
       stop,
       takeSnapshots,
+      killAll: Effect.forEach(urls, (_, i) => stop(i, "SIGKILL"), { concurrency: "unbounded" }),
+      /** Starts servers together, because none is ready without a majority. */
+      startAll: (at: ReadonlyArray<number>, version: Version, ...more: ReadonlyArray<string>) =>
+        Effect.forEach(at, (i) => start(i, version, ...more), { concurrency: "unbounded" }),
       /** Waits until the output of a server's latest process matches. */
       printed: (i: number, pattern: RegExp) => Effect.suspend(() => servers[i]?.printed(pattern) ?? assert.fail()),
       restart: (i: number, version: Version, signal?: NodeJS.Signals) =>
@@ -136,6 +172,7 @@ export const make = Effect.fnUntraced(
           Effect.andThen(Titan.runHere(["transfer-leader", `n${i + 1}`, ...flagsOf(urls)]), leader),
           (found) => found === i
         ),
+      assertCompared: assertCompared(urls),
       assertSameState: assertSameState(urls, urls.map((_, i) => directoryOf(i)))
     }
   }

@@ -54,7 +54,7 @@ const start = Effect.fnUntraced(
 
 const patiently = { schedule: Schedule.spaced(100), times: 300 }
 
-describeWith(["the git history"], "comparisons in a rolling upgrade", () => {
+describeWith(["the git history"], "comparisons after an upgrade", () => {
   it.live.each([{ name: undefined }, { name: "keys" }])("raise no alarm, and end in one order ($name)", ({ name }) => {
     const lines: Array<string> = []
     return Effect.gen(function*() {
@@ -67,11 +67,9 @@ describeWith(["the git history"], "comparisons in a rolling upgrade", () => {
       for (const key of "zma") yield* first.propose(key)
       yield* Effect.retry(first.read, patiently)
       yield* first.node.takeSnapshot
-      const servers = yield* Effect.forEach(
-        old,
-        ({ id, stop }) =>
-          stop.pipe(Effect.andThen(start(Current, id, root, port, name)), Effect.tap(({ propose }) => propose(id)))
-      )
+      yield* Effect.forEach(old, ({ stop }) => stop, { concurrency: 3 })
+      const servers = yield* Effect.forEach(ids, (id) => start(Current, id, root, port, name), { concurrency: 3 })
+      for (const { id, propose } of servers) yield* propose(id)
       const agreed = yield* Effect.forEach(servers, ({ node, read }) => Effect.all({ keys: read, status: node.status }))
         .pipe(
           Effect.filterOrFail((all) =>

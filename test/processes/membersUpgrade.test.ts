@@ -108,7 +108,7 @@ const operate = ({ directoryOf, kill, numbers, start, urlOf, urls }: Servers) =>
 const together = <R>(...steps: ReadonlyArray<Effect.Effect<unknown, never, R>>) =>
   Effect.all(steps, { concurrency: "unbounded" })
 
-describeWith(["the git history", "Node 24"], "an upgrade of Titan while members change", () => {
+describeWith(["the git history"], "an upgrade of Titan while members change", () => {
   it.live("can be held and taken back, loses no write, and leaves equal servers", () =>
     Effect.gen(function*() {
       yield* build(latest)

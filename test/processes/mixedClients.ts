@@ -1,13 +1,13 @@
 /**
- * Clients of a release and of this version that use one cluster together: they write, watch, share
- * a lock, and run scheduled and queued jobs, as far as the release can. No request may fail.
+ * Clients of the latest release and of this version that use one cluster together: they write,
+ * watch, share a lock, and run scheduled and queued jobs. No request may fail.
  */
 import { assert } from "@effect/vitest"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { pathToFileURL } from "node:url"
 import * as Current from "../../src/promise.ts"
-import type { Release } from "./releases.ts"
+import { latest, type Version } from "./releases.ts"
 
 type Client = Current.TitanClient
 
@@ -16,24 +16,22 @@ const patienceMs = 60_000
 
 const pauseMs = 20
 
-/** Connects with the package of a release. Its client has only a part of today's members. */
+/** Connects with the package of a version. A release's client has only a part of today's members. */
 export const connectAs = async (
-  { directory }: Release,
+  { directory }: Version,
   options: Parameters<typeof Current.connect>[0]
 ): Promise<Client> => {
   const released: typeof Current = await import(pathToFileURL(join(directory, "dist/promise.js")).href)
   return released.connect(options)
 }
 
-/** Values of the first releases have no `text()`. A missing key gives an empty text. */
-const textAt = async (client: Client, key: string): Promise<string> =>
-  new TextDecoder().decode((await client.get(key))?.value)
+/** A missing key gives an empty text. */
+const textAt = async (client: Client, key: string): Promise<string> => (await client.get(key))?.text() ?? ""
 
 const repeated = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> => all.filter((one, i) => all.indexOf(one) !== i)
 
 export class MixedClients {
   readonly #clients: ReadonlyArray<Client>
-  readonly #release: Release
   readonly #prefix: string
   readonly #stopping = new AbortController()
   readonly #loops: Array<Promise<void>> = []
@@ -49,23 +47,22 @@ export class MixedClients {
   readonly #worked: Array<string> = []
   #holders = 0
 
-  private constructor(clients: ReadonlyArray<Client>, release: Release, prefix: string) {
+  private constructor(clients: ReadonlyArray<Client>, prefix: string) {
     this.#clients = clients
-    this.#release = release
     this.#prefix = prefix
   }
 
   /** Starts the clients. All their names begin with `prefix`. */
-  static async start(release: Release, endpoints: ReadonlyArray<string>, prefix: string): Promise<MixedClients> {
+  static async start(endpoints: ReadonlyArray<string>, prefix: string): Promise<MixedClients> {
     const options = { endpoints, deadlineMs: patienceMs }
-    const old = await connectAs(release, options)
+    const old = await connectAs(latest, options)
     const current = Current.connect(options)
-    const clients = new MixedClients([old, current], release, prefix)
+    const clients = new MixedClients([old, current], prefix)
     const { revision } = await old.put(prefix, "")
     for (const [name, client] of Object.entries({ old, current })) {
       clients.#write(name, client)
-      if (release.level > 0) clients.#coordinate(name, client, revision)
-      if (release.level > 1) clients.#useQueue(name, client)
+      clients.#coordinate(name, client, revision)
+      clients.#useQueue(name, client)
     }
     return clients
   }
@@ -157,7 +154,6 @@ export class MixedClients {
     for (const client of this.#clients) assert.deepStrictEqual(await this.#stored(client), written)
     for (const seen of this.#watched) assert.deepStrictEqual(seen, written)
     assert.deepStrictEqual(this.#worked.toSorted(), this.#added.toSorted())
-    if (this.#release.level === 0) return
     await this.#until("scheduled runs", () => this.#scheduled.length > 1)
     assert.deepStrictEqual(repeated(this.#scheduled), [])
     assert.deepStrictEqual(this.#tokens, [...new Set(this.#tokens)].toSorted((a, b) => a - b))

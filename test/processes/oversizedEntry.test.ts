@@ -7,11 +7,11 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { build, current, releases } from "./releases.ts"
+import { build, current, type Version, withPages } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
 /** This release puts all rows of an update that changes no page into one entry. */
-const faulty = releases.find(({ level }) => level === 4) ?? assert.fail()
+const faulty = withPages
 
 const fill = `create table users as with recursive n (i) as (select 1 union all select i + 1 from n where i < 10000)
   select 1 as active, hex(randomblob(512)) as profile from n`
@@ -38,15 +38,14 @@ describeWith(["the git history", "Node 24"], "a cluster with an oversized entry"
       Effect.gen(function*() {
         yield* build(faulty)
         const flags = ["--database", "shop", "--peer-protocol", protocol, ...Titan.patient]
-        const cluster = yield* VersionedCluster.make([faulty, faulty, faulty], flags)
-        const endpoints = cluster.urls.flatMap((url) => ["--endpoint", url])
-        const titan = (...args: ReadonlyArray<string>) =>
-          Titan.runHere([...args, "--timeout-ms", "30000", ...endpoints])
-        const succeed = (...args: ReadonlyArray<string>) =>
-          Effect.map(titan(...args), ({ code, stderr }) => assert.strictEqual(code, 0, stderr))
+        const cluster = yield* VersionedCluster.make([faulty, faulty, faulty], { flags })
+        const endpoints = VersionedCluster.flagsOf(cluster.urls)
+        const succeed = (version: Version, ...args: ReadonlyArray<string>) =>
+          VersionedCluster.runAs(version, ...args, ...endpoints)
         yield* VersionedCluster.reachLevel(cluster.urls, faulty.level)
-        yield* succeed("sql", "shop", fill)
-        const leader = yield* untilDropped(cluster.printed, titan("sql", "shop", "update users set active = 1"))
+        yield* succeed(faulty, "sql", "shop", fill)
+        const update = ["sql", "shop", "update users set active = 1", ...endpoints]
+        const leader = yield* untilDropped(cluster.printed, Titan.run(update, VersionedCluster.processOf(faulty)))
         const second = (leader + 1) % 3
         const third = (leader + 2) % 3
         // This put needs no session, so it follows the entry into the log.
@@ -57,13 +56,13 @@ describeWith(["the git history", "Node 24"], "a cluster with an oversized entry"
         yield* Effect.forEach([second, third, leader], (i) => cluster.stop(i, "SIGKILL"))
 
         // Only the server with the entry can win an election among these two.
-        yield* Effect.all([cluster.start(leader, current), cluster.start(second, current)], { concurrency: 2 })
-        yield* succeed("sql", "shop", "delete from users where rowid = 1")
-        yield* succeed("get", "behind")
+        yield* cluster.startAll([leader, second], current)
+        yield* succeed(current, "sql", "shop", "delete from users where rowid = 1")
+        yield* succeed(current, "get", "behind")
 
-        // The majority now needs a server that joins no fragments.
-        yield* Effect.all([cluster.start(third, faulty), cluster.stop(second)])
-        yield* succeed("put", "greeting", "hello")
+        // The majority now needs the third server.
+        yield* Effect.all([cluster.start(third, current), cluster.stop(second)])
+        yield* succeed(current, "put", "greeting", "hello")
       }).pipe(Effect.scoped), 300_000)
   }
 })

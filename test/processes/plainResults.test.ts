@@ -1,6 +1,6 @@
 /**
  * Gives the same random commands to a plain state machine of the release with feature level 2 and
- * of this version. Below level 3, any difference would let a mixed cluster diverge.
+ * of this version. Any difference would change the replay of a log from below level 3.
  *
  * @module-tag long/upgrades
  */
@@ -16,7 +16,7 @@ import * as PlainMachine from "../../src/services/named-machines/PlainMachine.ts
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { build, releases } from "./releases.ts"
+import { build, releaseOf } from "./releases.ts"
 
 const names = ["a", "b", "0", "length", "length", "__proto__", "constructor", "toJSON"]
 
@@ -80,7 +80,7 @@ const outputsOf = Effect.fnUntraced(function*({ make }: typeof PlainMachine, see
 describeWith(["the git history"], "a plain state machine", () => {
   it.live("has the replies and snapshots of feature level 2", () =>
     Effect.gen(function*() {
-      const release = releases.find(({ level }) => level === 2) ?? assert.fail("no release has level 2")
+      const release = releaseOf(2)
       yield* build(release)
       const path = join(release.directory, "dist/services/machines/PlainMachine.js")
       const released: typeof PlainMachine = yield* Effect.promise(() => import(path))

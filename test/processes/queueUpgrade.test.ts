@@ -1,5 +1,8 @@
 /**
- * Programs of the releases and of this version share job queues while the servers are upgraded.
+ * Programs of the latest release and of this version share job queues while the servers are
+ * upgraded.
+ *
+ * @module-tag long/upgrades
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -9,13 +12,15 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { type TitanClient, Txn } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { connect, patienceMs, type QueueClient, queueClient } from "./queueClients.ts"
-import { build, current, releases, type Version } from "./releases.ts"
+import { connectAs } from "./mixedClients.ts"
+import { build, current, latest, type Version } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
-const withQueues = releases.filter(({ level }) => level > 0)
-/** These releases have `JobQueue`, and can be servers inside of a program. */
-const withJobQueue = releases.filter(({ level }) => level > 1)
+/** Far above the time of a restart, so that a busy machine ends no request and no lease. */
+const patienceMs = 60_000
+
+const connect = (version: Version, endpoints: ReadonlyArray<string>): Promise<TitanClient> =>
+  connectAs(version, { endpoints, deadlineMs: patienceMs })
 
 const until = async (what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> => {
   for (let waitedMs = 0; !await isTrue(); waitedMs += 10) {
@@ -28,22 +33,22 @@ const opened = <A extends { readonly close: () => Promise<unknown> }>(open: () =
   Effect.acquireRelease(Effect.promise(open), (client) => Effect.promise(() => client.close()))
 
 /** All clients add jobs to one queue without a break, and work on it. */
-const share = (clients: ReadonlyArray<QueueClient>) => {
+const share = (clients: ReadonlyArray<TitanClient>) => {
   const added: Array<string> = []
   const ran: Array<string> = []
   const stopping = new AbortController()
   let arrived = 0
-  const add = async (client: QueueClient, job: string) => {
-    await client.add("shared", job)
+  const add = async (client: TitanClient, job: string) => {
+    await client.queue("shared").add(job)
     added.push(job)
   }
   const adding = Promise.all(clients.map(async (client, number) => {
-    client.work("shared", async (job) => {
+    void client.queue<string>("shared").work(async (job) => {
       ran.push(job)
       if (!job.startsWith("meet")) return
       const all = Math.ceil(++arrived / clients.length) * clients.length
       await until("all workers meet", () => arrived >= all)
-    })
+    }, { ttl: patienceMs })
     for (let i = 0; !stopping.signal.aborted; i++) await add(client, `${number}-${i}`).then(() => sleep(50))
   }))
   return {
@@ -67,12 +72,12 @@ const share = (clients: ReadonlyArray<QueueClient>) => {
 /**
  * Returns a check that this version wakes a released worker, which is the only one of its queue.
  */
-const wakes = (worker: QueueClient, titan: TitanClient) => {
-  const name = `only-${worker.level}`
+const wakes = (worker: TitanClient, titan: TitanClient) => {
+  const name = "only-released"
   const queue = titan.queue<string>(name)
   const ran: Array<string> = []
-  worker.work(name, (job) => void ran.push(job))
-  const hasKeys = async (kind: string) => (await titan.list(`_titan/queues/${name}/${kind}/`)).items.length > 0
+  void worker.queue<string>(name).work((job) => void ran.push(job), { ttl: patienceMs })
+  const isIdle = async () => (await titan.list(`_titan/queues/${name}/jobs/`)).items.length === 0
   const ways: Record<string, (job: string) => Promise<unknown>> = {
     added: (job) => queue.add(job),
     delayed: (job) => queue.add(job, { delay: 50 }),
@@ -81,13 +86,9 @@ const wakes = (worker: QueueClient, titan: TitanClient) => {
     resumed: (job) => queue.pause().then(() => queue.add(job)).then(() => queue.resume()),
     group: (job) => queue.add(job, { group: "g" })
   }
-  return async (level: number) => {
+  return async () => {
     for (const [way, add] of Object.entries(ways)) {
-      // Below level 3, only workers give turns, and those of level 1 know no groups.
-      if (way === "group" && worker.level === 1 && level < 3) continue
-      // Workers of level 3 write no such key.
-      const isWaiting = async () => worker.level >= 3 || await hasKeys("idle")
-      await until(`${name} is idle`, async () => !await hasKeys("jobs") && await isWaiting())
+      await until(`${name} is idle`, isIdle)
       await add(way)
       await until(`${name} runs the job "${way}"`, () => ran.length > 0)
       assert.deepStrictEqual(ran.splice(0), [way])
@@ -146,92 +147,86 @@ const storeJobs = async (old: TitanClient, titan: TitanClient) => {
   }
 }
 
-describeWith(["the git history", "Node 24"], "job queues in a rolling upgrade", () => {
-  for (const release of withQueues) {
-    it.live(
-      `from ${release.name} keep their jobs, run each once, and wake the workers of all versions`,
-      () =>
-        Effect.gen(function*() {
-          yield* Effect.forEach(withQueues, build)
-          const cluster = yield* VersionedCluster.make([release, release, release])
-          const { urls } = cluster
-          yield* VersionedCluster.reachLevel(urls, release.level)
-          const clients = yield* Effect.forEach([...withQueues, current], (one) => opened(() => queueClient(one, urls)))
-          const storing = withJobQueue.find(({ level }) => level >= release.level) ?? assert.fail("no release")
-          const old = yield* opened(() => connect(storing, urls))
-          const titan = yield* opened(() => connect(current, urls))
-          const checkStored = yield* Effect.promise(() => storeJobs(old, titan))
-          const shared = yield* opened(async () => share(clients))
-          const checks = clients.slice(0, -1).map((worker) => wakes(worker, titan))
-          const check = (level: number) =>
-            Effect.promise(() => Promise.all([shared.meet(), ...checks.map((one) => one(level))]))
-
-          yield* check(release.level)
-          yield* cluster.restart(0, current)
-          yield* cluster.lead(0)
-          yield* check(release.level)
-          yield* cluster.restart(1, current, "SIGKILL")
-          yield* cluster.lead(2)
-          yield* check(release.level)
-          yield* cluster.restart(2, current)
-          yield* VersionedCluster.reachLevel(urls, current.level)
-          yield* check(current.level)
-          yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
-          yield* check(current.level)
-
-          yield* Effect.promise(() => shared.close().then(shared.verify).then(checkStored))
-          yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
-          yield* cluster.assertSameState
-        }).pipe(Effect.scoped),
-      { tags: "long/upgrades", timeout: 300_000 }
-    )
-  }
-
-  for (const release of withJobQueue) {
-    it.live(`from ${release.name} lose no job in programs that are the servers`, () =>
+describeWith(["the git history"], "job queues in a rolling upgrade", () => {
+  it.live(
+    `from ${latest.name} keep their jobs, run each once, and wake the workers of both versions`,
+    () =>
       Effect.gen(function*() {
-        yield* build(release)
-        const root = yield* Titan.directory
-        const port = yield* Titan.freePorts(3)
-        const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-        const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
-        const program = join(import.meta.dirname, "embeddedQueueProgram.ts")
-        const start = (i: number, version: Version) => {
-          const options = JSON.stringify({ id: `n${i}`, peers, directory: join(root, `n${i}`) })
-          return Titan.start([version.directory, `n${i}.${version === current ? "new" : "old"}`, options], { program })
-        }
-        const isBusy = ({ printed }: Titan.Running) =>
-          Effect.andThen(printed(/(added [^]*){4}/), printed(/(ran [^]*){2}/))
-        const lines: Array<string> = []
-        const stop = Effect.fnUntraced(function*({ ended, process }: Titan.Running) {
-          process.kill("SIGTERM")
-          const { code, stderr, stdout } = yield* ended
-          assert.strictEqual(code, 0, stderr)
-          lines.push(...stdout.split("\n"))
-        })
-        const released = yield* Effect.forEach(urls, (_, i) => start(i, release))
-        yield* Effect.forEach(released, isBusy)
-        const upgraded = yield* Effect.forEach(
-          released,
-          (old, i) => stop(old).pipe(Effect.andThen(start(i, current)), Effect.tap(isBusy))
-        )
-        yield* VersionedCluster.reachLevel(urls, current.level)
-
-        // The servers must stay while the last jobs run, so the programs only stop adding.
+        yield* build(latest)
+        const cluster = yield* VersionedCluster.make([latest, latest, latest])
+        const { urls } = cluster
+        yield* VersionedCluster.reachLevel(urls, latest.level)
+        const clients = yield* Effect.forEach([latest, current], (one) => opened(() => connect(one, urls)))
+        const old = yield* opened(() => connect(latest, urls))
         const titan = yield* opened(() => connect(current, urls))
-        for (const { process } of upgraded) process.kill("SIGHUP")
-        yield* Effect.forEach(upgraded, ({ printed }) => printed(/adds no more/))
-        yield* Effect.promise(() =>
-          until("the queue is empty", async () => (await titan.list("_titan/queues/shared/jobs/")).items.length === 0)
-        )
-        const ofReleased = lines.length
-        yield* Effect.forEach(upgraded, stop, { concurrency: "unbounded" })
-        const jobs = (verb: string, from = 0) =>
-          lines.slice(from).filter((line) => line.startsWith(verb)).map((line) => line.split(" ")[1])
-        assert.includeMembers(jobs("ran"), jobs("added"))
-        // A released program may not store the end of its last job when it closes.
-        assert.sameMembers(jobs("ran", ofReleased), [...new Set(jobs("ran", ofReleased))])
-        assert.isAtMost(jobs("ran").length - new Set(jobs("ran")).size, released.length)
-      }).pipe(Effect.scoped), { tags: "long/upgrades", timeout: 300_000 })
-  }
+        const checkStored = yield* Effect.promise(() => storeJobs(old, titan))
+        const shared = yield* opened(async () => share(clients))
+        const checkWaking = wakes(clients[0] ?? assert.fail(), titan)
+        const check = Effect.promise(() => Promise.all([shared.meet(), checkWaking()]))
+
+        yield* check
+        yield* cluster.restart(0, current)
+        yield* cluster.lead(0)
+        yield* check
+        yield* cluster.restart(1, current, "SIGKILL")
+        yield* cluster.lead(2)
+        yield* check
+        yield* cluster.restart(2, current)
+        yield* VersionedCluster.reachLevel(urls, current.level)
+        yield* check
+        yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
+        yield* check
+
+        yield* Effect.promise(() => shared.close().then(shared.verify).then(checkStored))
+        yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
+        yield* cluster.assertSameState
+      }).pipe(Effect.scoped),
+    300_000
+  )
+
+  it.live(`from ${latest.name} lose no job in programs that are the servers`, () =>
+    Effect.gen(function*() {
+      yield* build(latest)
+      const root = yield* Titan.directory
+      const port = yield* Titan.freePorts(3)
+      const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
+      const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
+      const program = join(import.meta.dirname, "embeddedQueueProgram.ts")
+      const start = (i: number, version: Version) => {
+        const options = JSON.stringify({ id: `n${i}`, peers, directory: join(root, `n${i}`) })
+        return Titan.start([version.directory, `n${i}.${version === current ? "new" : "old"}`, options], { program })
+      }
+      const isBusy = ({ printed }: Titan.Running) =>
+        Effect.andThen(printed(/(added [^]*){4}/), printed(/(ran [^]*){2}/))
+      const lines: Array<string> = []
+      const stop = Effect.fnUntraced(function*({ ended, process }: Titan.Running) {
+        process.kill("SIGTERM")
+        const { code, stderr, stdout } = yield* ended
+        assert.strictEqual(code, 0, stderr)
+        lines.push(...stdout.split("\n"))
+      })
+      const released = yield* Effect.forEach(urls, (_, i) => start(i, latest))
+      yield* Effect.forEach(released, isBusy)
+      const upgraded = yield* Effect.forEach(
+        released,
+        (old, i) => stop(old).pipe(Effect.andThen(start(i, current)), Effect.tap(isBusy))
+      )
+      yield* VersionedCluster.reachLevel(urls, current.level)
+
+      // The servers must stay while the last jobs run, so the programs only stop adding.
+      const titan = yield* opened(() => connect(current, urls))
+      for (const { process } of upgraded) process.kill("SIGHUP")
+      yield* Effect.forEach(upgraded, ({ printed }) => printed(/adds no more/))
+      yield* Effect.promise(() =>
+        until("the queue is empty", async () => (await titan.list("_titan/queues/shared/jobs/")).items.length === 0)
+      )
+      const ofReleased = lines.length
+      yield* Effect.forEach(upgraded, stop, { concurrency: "unbounded" })
+      const jobs = (verb: string, from = 0) =>
+        lines.slice(from).filter((line) => line.startsWith(verb)).map((line) => line.split(" ")[1])
+      assert.includeMembers(jobs("ran"), jobs("added"))
+      // A released program may not store the end of its last job when it closes.
+      assert.sameMembers(jobs("ran", ofReleased), [...new Set(jobs("ran", ofReleased))])
+      assert.isAtMost(jobs("ran").length - new Set(jobs("ran")).size, released.length)
+    }).pipe(Effect.scoped), 300_000)
 })

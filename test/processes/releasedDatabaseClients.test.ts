@@ -1,5 +1,5 @@
 /**
- * The library and the command line of the release of level 3 use a database of this version.
+ * The library and the command line of the latest release use a database of this version.
  *
  * @module-tag long/upgrades
  */
@@ -15,32 +15,31 @@ import * as Titan from "../cli/titan.ts"
 import * as SqlServer from "../server/api/routes/sqlServer.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import { connectAs } from "./mixedClients.ts"
-import { build, programOf, withStatements } from "./releases.ts"
+import { build, latest, programOf } from "./releases.ts"
 
 const timeout = 300_000
 
-const start = Effect.andThen(build(withStatements), SqlServer.start())
+const start = Effect.andThen(build(latest), SqlServer.start())
 
 const schema = "create table t (id integer primary key, v unique, at default current_timestamp)"
 
 const withClient = (use: (old: TitanClient) => Promise<void>) =>
   Effect.flatMap(start, ({ url }) =>
     Effect.acquireUseRelease(
-      Effect.promise(() => connectAs(withStatements, { endpoints: [url], deadlineMs: 60_000 })),
+      Effect.promise(() => connectAs(latest, { endpoints: [url], deadlineMs: 60_000 })),
       (old) => Effect.promise(() => old.database("shop").migrate(schema).then(() => use(old))),
       (old) => Effect.promise(() => old.close())
     ))
 
 const failureOf = (work: Promise<unknown>): Promise<unknown> => work.then(() => assert.fail(), (error) => error)
 
-describeWith(["the git history"], "a client of the release of level 3", () => {
+describeWith(["the git history"], "a client of the latest release", () => {
   it.live("runs statements, batches and migrations, and watches them", () =>
     withClient(async (old) => {
       const shop = old.database("shop")
       const insert = (v: string) => ({ sql: "insert into t (v) values (?)", values: [v] })
       const first = await shop.run(insert("a").sql, ["a"])
       assert.include(first, { changes: 1, lastInsertRowid: 1 })
-      // The client knows this text now, and skips its rehearsal.
       assert.include(await failureOf(shop.run(insert("a").sql, ["a"])), {
         reason: "Constraint",
         outcome: "not-applied"
@@ -86,7 +85,7 @@ describeWith(["the git history"], "a client of the release of level 3", () => {
 
   it.live("works with its dialect for Kysely", () =>
     withClient(async (old) => {
-      const path = join(withStatements.directory, "dist/layers/sql/drivers/Kysely.js")
+      const path = join(latest.directory, "dist/promise/sql/Kysely.js")
       const { TitanDialect }: typeof Driver = await import(pathToFileURL(path).href)
       const db = new Kysely<{ t: { id?: number; v: string } }>({
         dialect: new TitanDialect({ database: old.database("shop") })
@@ -104,7 +103,7 @@ describeWith(["the git history"], "a client of the release of level 3", () => {
       const { directory, url } = yield* start
       const sql = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
         const all = ["sql", "shop", "--timeout-ms", "60000", "--endpoint", url, ...args]
-        const { code, stderr } = yield* Titan.run(all, { program: programOf(withStatements), cwd: directory })
+        const { code, stderr } = yield* Titan.run(all, { program: programOf(latest), cwd: directory })
         assert.strictEqual(code, 0, stderr)
       })
       using source = new DatabaseSync(join(directory, "in.db"))

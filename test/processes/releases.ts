@@ -2,6 +2,7 @@
  * Builds the released versions of Titan from the git history, for tests in which versions meet.
  */
 import * as Effect from "effect/Effect"
+import assert from "node:assert"
 import { execFile } from "node:child_process"
 import { createHash } from "node:crypto"
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
@@ -38,34 +39,30 @@ const releaseAt = (name: string, level: number, commit: string): Release => ({
   directory: join(cache, commit)
 })
 
-export const withoutLevels: Release = releaseAt("0.1.0", 0, "711bddcb0ffb88b77c790e85d8308a3b56133cc3")
-
 export const withStatements: Release = releaseAt("0.2.0 with databases", 3, "c7ea155259bc60918a4e65235259535e00b756b2")
 
 export const withPages: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af820c666f9e3256df46dcdd6080b527")
-
-const withOwnMachines: Release = releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f")
-
-export const withoutAdditions: Release = releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835")
 
 export const latest: Release = releaseAt("0.7.0", 9, "814f848cecf71c30fb91c5f25e1de847781c745d")
 
 /** The level of 0.7.0. Earlier releases ran on Node 24. */
 export const firstOnNode26 = 9
 
-/** All releases, oldest first. */
+/** All releases, one for each feature level from 0 on. */
 export const releases: ReadonlyArray<Release> = [
-  withoutLevels,
+  releaseAt("0.1.0", 0, "711bddcb0ffb88b77c790e85d8308a3b56133cc3"),
   releaseAt("0.1.0 with transactions", 1, "0a12b3614588ede66401a5269e3fc80537e2dcbf"),
   releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f"),
   withStatements,
   withPages,
-  withOwnMachines,
+  releaseAt("0.3.0", 5, "6b8c60bd8e3a51a974b7c3802865c99fd1dfd62f"),
   releaseAt("0.4.0", 6, "54282f861ee530cd954456485898e1b14bda2402"),
-  withoutAdditions,
+  releaseAt("0.5.0", 7, "4718d31121271f273c124ecb0aeb0690fa887835"),
   releaseAt("0.6.0", 8, "ec6a407c82d8b9403f83c5f63f76f84f7b0da0d1"),
   latest
 ]
+
+export const releaseOf = (level: number): Release => releases[level] ?? assert.fail(`no release has level ${level}`)
 
 export const current: Version = { name: "this version", level: levelMax, directory: root }
 

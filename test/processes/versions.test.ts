@@ -1,6 +1,5 @@
 /**
- * Tests of this program together with other versions: a later one with another peer protocol, and
- * the first release, which numbers the log of a new cluster from 1.
+ * Runs this program together with a later one that has another peer protocol.
  *
  * @module-tag slow
  */
@@ -10,9 +9,6 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
 import * as PeerRpc from "../../src/layers/peer/connections/PeerRpc.ts"
 import * as Titan from "../cli/titan.ts"
-import { describeWith } from "../tools/describeWith.ts"
-import { build, current as thisVersion, withoutLevels } from "./releases.ts"
-import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const current = PeerRpc.protocolVersion
@@ -50,31 +46,4 @@ describe("servers with two versions of the peer protocol", () => {
         for (const words of [old, later]) yield* server.printed(new RegExp(words.replaceAll("\"", "\\\\?\"")))
       }
     })), { tags: "long/upgrades", timeout: 60_000 })
-})
-
-describeWith(["the git history", "Node 24"], "servers that number a new cluster from the clock and from 1", () => {
-  it.live(
-    "form one cluster, and lose nothing when its first leader is killed",
-    () =>
-      Effect.scoped(Effect.gen(function*() {
-        yield* build(withoutLevels)
-        const cluster = yield* VersionedCluster.make([withoutLevels, thisVersion, withoutLevels])
-        const { urls } = cluster
-        const titan = (...args: ReadonlyArray<string>) =>
-          Titan.runHere([...args, "--timeout-ms", "30000", ...urls.flatMap((url) => ["--endpoint", url])])
-        const put = Effect.fnUntraced(function*(key: string) {
-          const { code, stderr, stdout } = yield* titan("put", key, key, "--json")
-          assert.strictEqual(code, 0, stderr)
-          return (JSON.parse(stdout) as { revision: number }).revision
-        })
-        const first = yield* put("a")
-        yield* cluster.stop(yield* cluster.leader, "SIGKILL")
-        assert.isAbove(yield* put("b"), first)
-        const endpoints = urls.flatMap((url) => ["--endpoint", url])
-        for (const key of ["a", "b"]) {
-          assert.deepInclude(yield* Titan.run(["get", key, ...endpoints]), { code: 0, stdout: key })
-        }
-      })),
-    { tags: "long/upgrades", timeout: 120_000 }
-  )
 })

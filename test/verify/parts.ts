@@ -89,7 +89,7 @@ export const long: ReadonlyArray<Part> = [
   },
   {
     name: "upgrades",
-    about: "upgrades from the releases, and their clients beside this version",
+    about: "the data of all releases, and rolling upgrades from the latest",
     needs: ["the git history"],
     tag: "long/upgrades"
   },
