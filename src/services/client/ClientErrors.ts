@@ -92,8 +92,8 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
  * Check the client's token, the CA that it trusts, and the servers' certificates. `attempts` has
  * the answer of each server, or of a proxy in front of that server. If the error has a `part`, the
  * token is valid but has no right to that part of the data. The client's requests for other data
- * are then not affected. If an attempt has the obstacle `OldRelease`, that server runs a release
- * before Titan 0.7.0, and must be upgraded.
+ * are then not affected. If an attempt has the obstacle `OldRelease`, that server is too old
+ * for this client, and must be upgraded.
  *
  * @category errors
  * @since 0.1.0
