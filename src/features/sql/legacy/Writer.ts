@@ -104,8 +104,9 @@ const tooOld = (index: number, message: string): Fatal =>
 
 const tooNew = (index: number, difference: string): Fatal =>
   new Fatal(
-    `the statement of entry ${index} was accepted by an older version of SQLite, but this server's ${difference}. `
-      + "Start this server with its previous Titan and Node, and take a snapshot before you upgrade"
+    `the statement of entry ${index} was accepted by an older version of SQLite, but this server's version ${difference}. `
+      + "Start Titan with a Node whose SQLite is older than 3.54, such as Node 26.1. Each server then converts the "
+      + "database and takes a snapshot, after which any Node works (docs/features/sql.md#upgrade-node)"
   )
 
 export class Writer {

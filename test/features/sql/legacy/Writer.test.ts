@@ -60,7 +60,7 @@ describe("the writer", () => {
   it("stops at a statement that only an older SQLite accepts", () => {
     const apply = (sql: string, sqlite: number): unknown =>
       opened(schema).apply([committedOf(2, workOf([sql]), { schema: 1, sqlite })]).map(brief)[0]
-    expect(() => apply("alter table t add column oid", 3_053_004)).toThrow("older version of SQLite")
+    expect(() => apply("alter table t add column oid", 3_053_004)).toThrow(/older version of SQLite.*Node 26\.1/)
     expect(apply("alter table t add column oid", 3_054_000)).toMatch(/rowid alias/)
     expect(apply("upsert t", 3_053_004)).toMatch(/syntax error/)
   })
