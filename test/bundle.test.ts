@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
@@ -93,6 +93,18 @@ Object.assign(process.env, { HOME: process.cwd(), AWS_PROFILE: "a", AWS_ENDPOINT
 await serve({ id: "n1", peers: { n1: url }, directory: "data", archive: "s3://bucket" })
   .then((titan) => titan.close(), (error) => console.log(error.message))
 `
+
+describe("the bundle for promises", () => {
+  it(
+    "loads the code for old SQL logs with the databases, because the package may be replaced later",
+    { tags: "slow" },
+    () => {
+      const chunks = globSync(join(root, "dist/promise/chunks/*.js")).map((path) => readFileSync(path, "utf8"))
+      const ofDatabases = chunks.find((code) => code.includes("the file of a database is damaged"))
+      assert.isTrue(ofDatabases?.includes("a statement of the log may compute the format"))
+    }
+  )
+})
 
 describe("AWS's credential providers", () => {
   it.live("load from beside a bundle, which says so if they are missing", () =>
