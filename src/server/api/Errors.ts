@@ -68,12 +68,14 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
 }, status("TooLarge")) {}
 /**
  * The request comes from a web page, or its token lacks the role `role`. If the role is needed for
- * only a part of the data, `part` names it.
+ * only a part of the data, `part` names it. If a header of the request has given up that role,
+ * `header` names it.
  */
 export class Forbidden extends Schema.TaggedError<Forbidden>()("Forbidden", {
   message,
   role: Schema.optionalKey(Schema.Literals(roles)),
   part: Schema.optionalKey(Schema.String),
+  header: Schema.optionalKey(Schema.String),
   ...refused
 }, status("Forbidden")) {}
 /**

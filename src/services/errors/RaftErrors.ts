@@ -467,7 +467,12 @@ export class SubscriptionFailed extends Schema.TaggedError<SubscriptionFailed>()
    * For the reason `Interrupted`: what has happened, without the advice that `message` adds.
    * Servers of Titan 0.7.0 don't send it.
    */
-  problem: Schema.optionalKey(Schema.String)
+  problem: Schema.optionalKey(Schema.String),
+  /**
+   * For the reason `Refused`: true if the server has no machine or database with the requested
+   * name. Servers of Titan 0.7.0 don't send it.
+   */
+  isMachineMissing: Schema.optionalKey(Schema.Boolean)
 }) {
   /** True if a new subscription can succeed although nothing else changes. */
   get canRetry(): boolean {

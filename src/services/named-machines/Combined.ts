@@ -369,7 +369,10 @@ export const combine = (
       ),
     subscribe: (request, context) => {
       const machine = machineFor(request)
-      if (machine === undefined) return refuse(noMachine(parts, request))
+      if (machine === undefined) {
+        const message = noMachine(parts, request)
+        return Stream.fail(new SubscriptionFailed({ reason: "Refused", message, isMachineMissing: true }))
+      }
       const timelineStart = (): number => store.timelines?.beganAt?.(context.clusterId) ?? 0
       return machine.subscribe?.(requestIn(request), { ...context, query: machine.query, timelineStart })
         ?? refuse("this state machine has no subscriptions")

@@ -22,9 +22,6 @@ describe("the texts of released servers", () => {
   })
 
   it.each([
-    ["Malformed", "TooNew", "not applied: this command needs feature level 4, and the cluster uses level 3", undefined],
-    ["Malformed", "TooNew", "not applied: this server has no database \"shop\". Check the name", "NoDatabase"],
-    ["Malformed", "Failed", "not applied: this server cannot use its database: ENOSPC", "UnusableFile"],
     ["SubscriptionFailed", "Refused", "this server has no database \"shop\". Check the name", "NoDatabase"],
     ["SubscriptionFailed", "Refused", "this state machine has no subscriptions", undefined],
     ["Failed", "Full", "", "OverLimit"],

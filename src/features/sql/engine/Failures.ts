@@ -1,14 +1,16 @@
 /** Tells errors that a statement has caused from errors of the host, such as a full disk. */
 import { propertiesOf } from "../../../support/Properties.ts"
-import type { Failure } from "../model/Messages.ts"
+import type { Failure, FailureKind } from "../model/Messages.ts"
 
 /** A statement that Titan refuses. */
 export class Refusal extends Error {
   readonly reason: Failure["reason"]
+  readonly kind: FailureKind | undefined
 
-  constructor(reason: Failure["reason"], message: string) {
+  constructor(reason: Failure["reason"], message: string, kind?: FailureKind) {
     super(message)
     this.reason = reason
+    this.kind = kind
   }
 }
 
@@ -57,7 +59,10 @@ export const codeOf = (error: unknown): number => Number(propertiesOf(error).err
  * get, such as a full disk, because they must not become the result of a command.
  */
 export const toFailure = (error: unknown, position: number): Failure => {
-  if (error instanceof Refusal) return { reason: error.reason, code: 0, message: error.message, position }
+  if (error instanceof Refusal) {
+    const { kind, message, reason } = error
+    return { reason, code: 0, message, position, ...(kind && { kind }) }
+  }
   if (!(error instanceof Error)) throw error
   const code = codeOf(error)
   // A wrong name of a parameter is the statement's fault too. Node detects it, not SQLite, so the

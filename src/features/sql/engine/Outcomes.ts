@@ -14,7 +14,7 @@ import {
 } from "../model/Messages.ts"
 import { tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
-import { toFailure } from "./Failures.ts"
+import { Refusal, toFailure } from "./Failures.ts"
 import type { Transaction } from "./Transaction.ts"
 
 /** Returns the outcome of a transaction that has ended. The first `skip` statements ran earlier. */
@@ -29,13 +29,17 @@ export const toOutcome = (executed: Executed, { keepsResults, statements }: Work
   return kept.length === 0 ? { _tag: "Failed", ...failure } : { _tag: "Stopped", ...failure, results: kept }
 }
 
+/** Refuses a commit whose results are too large for its reply. */
+export const largeCommit = (): Refusal =>
+  new Refusal("Limit", tooMuch(`${resultBytesMax} bytes`).message, "LargeCommit")
+
 /**
  * Keeps an outcome small enough for the log. A `Stopped` outcome has the results of the statements
  * before the failure. If they exceed `resultBytesMax`, it becomes a plain failure.
  */
 export const forLog = (outcome: Outcome): Outcome =>
   outcome._tag === "Stopped" && replies.encode(outcome).length > resultBytesMax
-    ? { _tag: "Failed", ...toFailure(tooMuch(`${resultBytesMax} bytes`), outcome.position) }
+    ? { _tag: "Failed", ...toFailure(largeCommit(), outcome.position) }
     : outcome
 
 /** Returns true if the transaction stays open, because only the statement has failed. */

@@ -138,7 +138,7 @@ export class Reader {
       const mayWriteLater = connection.authorizer.isInTransaction && readsFile && prepared.columns.length === 0
       if (isWrite || mayWriteLater) return [{ _tag: "IsWrite" }, false]
       if (prepared.keyword !== "explain" && this.#counters === undefined && this.#callsCounter(prepared)) {
-        throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
+        throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"), "NeedsWriter")
       }
       this.hasReadFile ||= readsFile
       // If there is at most one row, ask only for the first. Node then needs no iterator, and takes

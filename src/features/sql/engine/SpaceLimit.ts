@@ -90,7 +90,7 @@ const isAdding = ({ isMigration, statements }: Work): boolean =>
  * The refusal for a database that has reached its size limit. The client writes the message for the
  * user, because it knows the name of the database.
  */
-const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit)
+const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit, "OverLimit")
 
 export class SpaceLimit {
   readonly #folder: string

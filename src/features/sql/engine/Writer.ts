@@ -26,10 +26,10 @@ import { codeOf, keywordOf } from "../model/SqlText.ts"
 import type { Stamp } from "../pages/PageLedger.ts"
 import { Authorizer } from "./Authorizer.ts"
 import { ChangeRecorder } from "./ChangeRecorder.ts"
-import { Connection, tooMuch } from "./Connection.ts"
+import { Connection } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
-import { forLog, goesOnAfter, toOutcome, withDigest } from "./Outcomes.ts"
+import { forLog, goesOnAfter, largeCommit, toOutcome, withDigest } from "./Outcomes.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { canShareCommit, inSharedCommit } from "./SharedCommit.ts"
@@ -267,7 +267,7 @@ export class Writer {
     let changes: Ended["changes"]
     const executed = this.#execute(transaction, work, skip, (resultBytes) => {
       if (!transaction.mayWrite && !hasStorePart) return
-      if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
+      if (resultBytes > resultBytesMax) throw largeCommit()
       const recorded = this.#parts.room.fitting(this.#parts.recorder?.end() ?? [])
       transaction.commit(work)
       changes = recorded

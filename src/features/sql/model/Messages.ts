@@ -19,6 +19,7 @@ import {
   type Format,
   list,
   literals,
+  type Struct,
   struct,
   text,
   type TypeOf,
@@ -266,25 +267,62 @@ export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimi
 
 const messageBytes = 400
 
-/**
- * An error message that is padded or cut to a fixed length. Client sessions evict stored results by
- * size, so the size must not depend on the wording of a server's SQLite version.
- */
-const fixedText: Format<string> = {
+/** Like `fixedText`, but `read` keeps the padding. */
+const paddedText: Format<string> = {
   write: (out, message) => {
     const padded = new Uint8Array(messageBytes).fill(0x20)
     new TextEncoder().encodeInto(message, padded)
     out.bytes(padded)
   },
-  read: (input) => text.read(input).trimEnd()
+  read: text.read
 }
+
+/**
+ * An error message that is padded or cut to a fixed length. Client sessions evict stored results by
+ * size, so the size must not depend on the wording of a server's SQLite version.
+ */
+const fixedText: Format<string> = { write: paddedText.write, read: (input) => text.read(input).trimEnd() }
 
 /**
  * `position` is the index of the failed statement. `code` is SQLite's extended result code, or 0.
  */
 const failureFields = { reason: literals(...reasons), code: count, message: fixedText, position: count }
-const failure = struct(failureFields)
-export type Failure = TypeOf<typeof failure>
+const paddedFailure = struct({ ...failureFields, message: paddedText })
+
+/**
+ * The kinds of failures on which a client acts, each with its `reason` and its byte. That byte is
+ * the last one of the message's padding, and is white space, because clients of 0.7.0 refuse a
+ * reply with any further field.
+ */
+const failureKinds = [
+  /** The database has reached its `bytesMax`. */
+  { kind: "OverLimit", reason: "Full", byte: "\t" },
+  /** The results don't fit into the reply to a commit. */
+  { kind: "LargeCommit", reason: "Limit", byte: "\v" },
+  /** A read uses the counters of a connection, which shared readers lack. */
+  { kind: "NeedsWriter", reason: "Refused", byte: "\f" }
+] as const
+
+export type FailureKind = typeof failureKinds[number]["kind"]
+
+export type Failure = TypeOf<typeof paddedFailure> & { readonly kind?: FailureKind }
+
+const withKind = (padded: Failure): Failure => {
+  const found = failureKinds.find(({ byte, reason }) => reason === padded.reason && padded.message.endsWith(byte))
+  return { ...padded, message: padded.message.trimEnd(), ...(found && { kind: found.kind }) }
+}
+
+const failure: Struct<Failure> = {
+  write: (out, given) => {
+    const byte = failureKinds.find(({ kind }) => kind === given.kind)?.byte
+    paddedFailure.write(out, byte ? { ...given, message: given.message.padEnd(messageBytes - 1) + byte } : given)
+  },
+  read: (input) => withKind(paddedFailure.read(input)),
+  readInto: (input, target) => withKind(paddedFailure.readInto(input, target)),
+  *readIntoSteps(input, target, pace) {
+    return withKind(yield* paddedFailure.readIntoSteps(input, target, pace))
+  }
+}
 
 /**
  * Returns true if a program can catch this failure and go on with its transaction. A replay of the

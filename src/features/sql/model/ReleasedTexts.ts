@@ -1,10 +1,10 @@
 /**
- * Recognizes the reason for a database error by its message, because servers of released versions
- * send no code for these reasons.
+ * Recognizes the reason for a database error. Servers name it in a field of the error. Servers of
+ * 0.7.0 don't, so this module also searches the message.
  */
-import { phrases as ofEngine } from "../../../services/errors/ReleasedTexts.ts"
+import type { FailureKind } from "./Messages.ts"
 
-/** Parts of error messages. Never change one, because released clients search for them. */
+/** Parts of error messages. Never change one, because clients of 0.7.0 search for them. */
 export const phrases = {
   noDatabase: "has no database",
   unusableFile: "this server cannot use its database",
@@ -18,16 +18,23 @@ interface Received {
   readonly _tag: string
   readonly reason?: string
   readonly message?: string
+  /** See `Failure`. */
+  readonly kind?: FailureKind
+  /** See `SubscriptionFailed`. */
+  readonly isMachineMissing?: boolean
+  /** See `Forbidden` of the HTTP API. */
+  readonly header?: string | undefined
 }
 
-export type Reason = "NoDatabase" | "UnusableFile" | "OverLimit" | "NeedsWriter" | "ReadOnly" | "LargeCommit"
+export type Reason = FailureKind | "NoDatabase" | "ReadOnly"
 
-/** Returns the reason for an error or outcome that a server has sent, if it is a `Reason`. */
-export const databaseReason = ({ _tag, message = "", reason }: Received): Reason | undefined => {
+const fromFields = ({ header, isMachineMissing, kind }: Received): Reason | undefined => {
+  if (isMachineMissing === true) return "NoDatabase"
+  return header === phrases.readOnly ? "ReadOnly" : kind
+}
+
+const fromMessage = ({ _tag, message = "", reason }: Received): Reason | undefined => {
   switch (_tag) {
-    case "Malformed":
-      if (reason === "TooNew") return message.includes(ofEngine.levelTooLow) ? undefined : "NoDatabase"
-      return message.includes(phrases.unusableFile) ? "UnusableFile" : undefined
     case "SubscriptionFailed":
       return message.includes(phrases.noDatabase) ? "NoDatabase" : undefined
     case "Failed":
@@ -40,3 +47,6 @@ export const databaseReason = ({ _tag, message = "", reason }: Received): Reason
       return undefined
   }
 }
+
+/** Returns the reason for an error or outcome that a server has sent, if it is a `Reason`. */
+export const databaseReason = (received: Received): Reason | undefined => fromFields(received) ?? fromMessage(received)

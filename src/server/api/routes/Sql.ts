@@ -75,8 +75,8 @@ const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
 const readOnlyHeader = "titan-read-only"
 
 const refusals = {
-  role: "this needs a token with the role write; the role read allows one statement that only reads",
-  header: `the header ${phrases.readOnly} allows one statement that only reads`
+  role: { message: "this needs a token with the role write; the role read allows one statement that only reads" },
+  header: { message: `the header ${phrases.readOnly} allows one statement that only reads`, header: readOnlyHeader }
 }
 
 /**
@@ -90,8 +90,8 @@ const asClient = (target: Target): SqlAccess.Client => ({ ...target, status: und
  * Returns a node that refuses commands, and queries that need more than the role `read`. The state
  * machine decides which queries those are, as it does for other clients.
  */
-const onlyReading = (node: Node, message: string): Target => {
-  const needsWrite = Effect.fail(new Errors.Forbidden({ message, role: "write" })) as Effect.Effect<never>
+const onlyReading = (node: Node, refusal: typeof refusals[keyof typeof refusals]): Target => {
+  const needsWrite = Effect.fail(new Errors.Forbidden({ ...refusal, role: "write" })) as Effect.Effect<never>
   const isRead = (query: Uint8Array): boolean => node.roleFor?.("query", query) === "read"
   return {
     ...node,

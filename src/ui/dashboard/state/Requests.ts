@@ -17,8 +17,9 @@ export class RequestFailed extends Error {
 
   constructor(
     status: number,
-    { _tag = "Unreachable", message = "", outcome }: {
+    { _tag = "Unreachable", header, message = "", outcome }: {
       readonly _tag?: string
+      readonly header?: string
       readonly message?: string
       readonly outcome?: "not-applied" | "unknown"
     }
@@ -27,7 +28,7 @@ export class RequestFailed extends Error {
     this.status = status
     this.tag = _tag
     this.outcome = outcome
-    this.wouldWrite = databaseReason({ _tag, message }) === "ReadOnly"
+    this.wouldWrite = databaseReason({ _tag, header, message }) === "ReadOnly"
   }
 
   /**

@@ -14,7 +14,7 @@ import { applyStep, toStep } from "../../../../src/features/sql/server/replica/R
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { brief, type Given, workOf } from "./work.ts"
 
-export type Chosen = Partial<Pick<Options, "isRecorded" | "isSeeded" | "isTimed">>
+export type Chosen = Partial<Pick<Options, "bytesMax" | "isRecorded" | "isSeeded" | "isTimed">>
 
 export class Copy {
   readonly path: string

@@ -119,7 +119,10 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
       ) {
         assert.strictEqual((yield* ask({ sql }, writer)).status, 200)
         assert.deepInclude(yield* ask({ sql }, reader), { status: 403, role: "write" })
-        assert.deepInclude(yield* ask({ sql }, { ...writer, "titan-read-only": "true" }), { status: 403 })
+        assert.deepInclude(yield* ask({ sql }, { ...writer, "titan-read-only": "true" }), {
+          status: 403,
+          header: "titan-read-only"
+        })
         assert.deepInclude(yield* ask({ statements: [{ sql }] }, reader), { status: 403 })
         assert.deepInclude(yield* Effect.promise(() => shop.run(sql).catch((error) => error)), { _tag: "Unauthorized" })
       }
