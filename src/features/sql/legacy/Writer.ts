@@ -106,7 +106,7 @@ const tooNew = (index: number, difference: string): Fatal =>
   new Fatal(
     `the statement of entry ${index} was accepted by an older version of SQLite, but this server's version ${difference}. `
       + "Start Titan with a Node whose SQLite is older than 3.54, such as Node 26.1. Each server then converts the "
-      + "database and takes a snapshot, after which any Node works (docs/features/sql.md#upgrade-node)"
+      + "database and takes a snapshot, after which any Node works (docs/operations/change.md#databases-below-level-4)"
   )
 
 export class Writer {

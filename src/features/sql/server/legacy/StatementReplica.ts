@@ -39,7 +39,7 @@ const computedFormat =
   "a statement of the log may compute the format for format() or printf(). That is harmless unless the format can "
   + "contain %j, for which this SQLite gives another text than the older one that has accepted the statement. If it "
   + "can, finish the upgrade, and then correct the rows that such statements have written "
-  + "(docs/features/sql.md#upgrade-node)"
+  + "(docs/operations/change.md#databases-below-level-4)"
 
 export class StatementReplica implements ReplicaKind {
   readonly _tag = "Statements"
