@@ -34,15 +34,6 @@ export interface LeaseTimelines<E1, E2> {
   readonly keepAlive: (query: KeepAlive) => Effect.Effect<StoreAnswer, E2>
 }
 
-/**
- * Returns true if the servers have refused a request as too new for them, as servers without
- * timelines do. This can happen even to a client that has seen a timeline. Its cluster may have
- * been replaced by a cluster of an earlier version, or by a new cluster that hasn't enabled
- * timelines yet because one of its servers hasn't started.
- */
-export const isTooNew = (error: { readonly _tag: string; readonly reason?: unknown }): boolean =>
-  error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")
-
 /** Returns the leases to which an operation attaches keys. */
 const leasesIn = (operation: Operation): ReadonlyArray<number> => {
   if (operation._tag === "Put") return operation.lease === undefined ? [] : [operation.lease]
