@@ -4,13 +4,10 @@
  * has flows.
  */
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
-import { parkedMax } from "../../../../src/features/queue/model/Limits.ts"
 import { connection } from "../../../../src/layers/kv/client/StoreAccess.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
-import { has, type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
+import { type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
 import type { Feature, Session, Stage } from "../../../../src/testing/programs/Stage.ts"
 import { Backlog, nameIn } from "./backlogs/Backlog.ts"
@@ -38,7 +35,7 @@ const limitsOf = (room: Room | undefined) => ({
   quotas: room?.kind === "quota" ? [`queue:${team}*=${room.bytesMax}`] : []
 })
 
-/** Returns a function that opens queues. Without `hasCommands`, they use transactions. */
+/** Returns a function that opens queues. Without `hasCommands`, those of 0.7.0 use transactions. */
 const opener = (
   version: Version,
   { client }: Program,
@@ -47,7 +44,7 @@ const opener = (
   const store = { ...version.KeyValueClient.make(client), ...(!hasCommands && { [connection]: undefined }) }
   const opened = new Map<string, Operator.Queue>()
   return Effect.fnUntraced(function*(name) {
-    const making = (version.JobQueue ?? JobQueue).make<string, string>({ name })
+    const making = version.JobQueue.make<string, string>({ name })
     const queue = opened.get(name) ??
       (yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store))
     opened.set(name, queue)
@@ -62,8 +59,6 @@ class BacklogRun implements Session {
   readonly #draws: Draws
   readonly #plan: Plan
   readonly #versions: ReadonlyArray<Version>
-  /** True if all servers and programs have level 4 from the beginning. */
-  readonly #isOfLevel4: boolean
   readonly #shape: Shape
   readonly #backlog: Backlog
   readonly #queues: ReadonlyArray<string>
@@ -76,12 +71,9 @@ class BacklogRun implements Session {
     this.#stage = stage
     this.#draws = draws
     this.#plan = plan
-    const withFlows = released.filter(({ level }) => level >= 3)
-    this.#versions = [current, ...withFlows.filter(() => draws.happens(0.4))]
-    const earlier = withFlows.find(() => draws.happens(0.3))
-    const level = (earlier ?? current).level
-    this.#isOfLevel4 = level >= 4 && this.#versions.every((version) => version.level >= 4)
-    this.#shape = drawShape(draws, this.#isOfLevel4)
+    this.#versions = [current, ...released.filter(() => draws.happens(0.4))]
+    const earlier = released.find(() => draws.happens(0.3))
+    this.#shape = drawShape(draws)
     this.#queues = [...new Set([this.#shape.parents, this.#shape.children])]
     stage.note(JSON.stringify(this.#shape))
     const limits = limitsOf(this.#shape.room)
@@ -89,14 +81,10 @@ class BacklogRun implements Session {
     if (earlier !== undefined) {
       for (const id of draws.shuffled(stage.servers.ids).slice(0, draws.between(1, plan.size))) {
         stage.servers.earlier.set(id, earlier.KeyValueStore.layerWithLimits(limits))
-        stage.note(`${id} supports level ${level}`)
+        stage.note(`${id} supports level ${earlier.level}`)
       }
     }
-    this.#backlog = new Backlog(stage, this.#shape, {
-      keepsPlaces: level >= 4,
-      hasLongOutage: has(plan, "LongOutage"),
-      hasReleasedWorkers: this.#versions.length > 1
-    })
+    this.#backlog = new Backlog(stage, this.#shape, this.#versions.length > 1)
   }
 
   readonly work = Effect.fnUntraced(
@@ -107,44 +95,23 @@ class BacklogRun implements Session {
       const version = program.draws.pick(this.#versions)
       stage.note(`${program.name} has level ${version.level}`)
       const member = new Member(stage, this.#backlog, program, opener(version, program))
-      const queues = yield* Effect.forEach(this.#queues, opener(version, program, !this.#shape.endsInTransactions))
+      const hasCommands = version === current || !this.#shape.endsInTransactions
+      const queues = yield* Effect.forEach(this.#queues, opener(version, program, hasCommands))
       const work = Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)))
       this.#filling.add(program)
       this.#producing.add(program)
-      const early = isAddedFirst ? [] : yield* work
+      if (!isAddedFirst) yield* work
       yield* Operator.until(() => this.#phase !== "preparing", 50)
       if (this.#phase === "filling") yield* member.fill(jobsMax)
       this.#filling.delete(program)
       yield* Operator.until(() => this.#phase !== "filling", 50)
-      const workers = isAddedFirst ? yield* work : early
+      if (isAddedFirst) yield* work
       if (isKeptFull) yield* Effect.repeat(Effect.delay(member.fill(2 * jobsMax), 100), { times: 10 })
       this.#producing.delete(program)
-      if (version !== current && version.level <= 6) yield* this.#upgradeIfFull(program, member, workers)
       yield* Operator.until(() => this.#phase === "drained")
     },
     Effect.scoped,
     (work, program) => Effect.ensuring(work, Effect.sync(() => program.exit()))
-  )
-
-  /** Replaces workers up to 0.4.0 that stand still because too many results wait in one. */
-  readonly #upgradeIfFull = Effect.fnUntraced(
-    { self: this },
-    function*(this: BacklogRun, program: Program, member: Member, workers: ReadonlyArray<Fiber.Fiber<void, unknown>>) {
-      while (true) {
-        yield* Operator.until(() => this.#phase === "drained" || this.#backlog.standsStill)
-        if (this.#phase === "drained") return
-        const queues = yield* Effect.forEach(this.#queues, opener(current, program))
-        const parked = yield* Effect.forEach(queues, member.parkedIn)
-        if (parked.some(({ length }) => length > parkedMax)) {
-          this.#stage.note(`${program.name} is full of results, and restarts its workers with this version`)
-          // A worker that stops loses its results.
-          for (const job of parked.flat()) job.mayRepeat = true
-          yield* Fiber.interruptAll(workers)
-          return yield* Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)), { discard: true })
-        }
-        yield* Effect.sleep(1000)
-      }
-    }
   )
 
   /** Retries or removes the failed jobs of a queue. Returns the number of jobs that it had. */
@@ -200,7 +167,7 @@ class BacklogRun implements Session {
     // A full store keeps only a part of its history.
     const history = room?.kind === "store" ? [] : yield* Operator.history(program, "_titan/")
     if (room?.kind === "quota") checkQuota(stage, room.bytesMax, history)
-    if (this.#isOfLevel4 && !this.#shape.endsInTransactions) checkReleases(stage, history)
+    if (!this.#shape.endsInTransactions) checkReleases(stage, history)
     yield* Operator.compareServers(stage, program)
     const queues = yield* Effect.forEach([...this.#queues, Probe.probeQueue], opener(current, program))
     const mayStay = (key: string): boolean =>

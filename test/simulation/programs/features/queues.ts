@@ -5,7 +5,7 @@
  * The runs are short, because a fault of a queue needs many different runs rather than long ones.
  */
 import * as Effect from "effect/Effect"
-import * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
+import type * as JobQueue from "../../../../src/features/queue/JobQueue.ts"
 import type { Draws } from "../../../../src/testing/Draws.ts"
 import { has, type Plan, type Scale } from "../../../../src/testing/programs/plan.ts"
 import type { Program } from "../../../../src/testing/programs/Program.ts"
@@ -39,8 +39,6 @@ class QueueRun implements Session {
   readonly #hasOneWorker: boolean
   /** The programs that add jobs, or wait for the answers. */
   readonly #producing = new Set<Program>()
-  /** The feature level of the servers that begin with a release. */
-  readonly #earlierLevel: number = current.level
   #isDrained = false
   #failed: ReadonlySet<string | undefined> = new Set()
 
@@ -48,41 +46,27 @@ class QueueRun implements Session {
     this.#stage = stage
     this.#draws = draws
     this.#plan = plan
-    // Programs of level 1 store the times of their own clocks, so a wrong one delays a job for
-    // hours.
-    const fitting = released.filter(({ level }) => level > 1 || !has(plan, "WallClock"))
-    this.#versions = [current, ...fitting.filter(() => draws.happens(0.6))]
+    this.#versions = [current, ...released.filter(() => draws.happens(0.6))]
     this.#uses = new Set(uses.filter(() => draws.happens(0.4)))
     this.#hasOneWorker = draws.happens(0.3)
     // A backup of this version would not fit the servers of a release.
     if (released.length > 0 && draws.happens(0.4) && !has(plan, "Restore", "Recover", "CreateAnew")) {
       const limits = { storeBytesMax: scale.storeBytesMax }
-      const { KeyValueStore, level } = draws.pick([...released, ...released.slice(-2)])
-      this.#earlierLevel = level
+      const { KeyValueStore, level } = draws.pick(released)
       for (const id of draws.shuffled(stage.servers.ids).slice(0, draws.between(1, plan.size))) {
         stage.servers.earlier.set(id, KeyValueStore.layerWithLimits(limits))
         stage.note(`${id} supports level ${level}`)
       }
     }
-    if (this.#earlierLevel < 3) this.#uses.delete("flows")
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
       isGroupLimitOfJobs: plan.seed % 2 === 1,
       limit: draws.happens(0.1) ? { jobs: draws.between(3, 6), per: 500 } : undefined,
-      hasLevel1: this.#versions.some(({ level }) => level === 1),
-      hasLevel2: this.#versions.some(({ level }) => level === 2),
-      isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
       hasLongOutage: has(plan, "LongOutage"),
       hasWrongClock: has(plan, "WallClock")
     }
     this.#ledger = new Ledger(stage, this.#conditions)
-    for (const { reset } of this.#versions) reset?.()
-  }
-
-  /** True while a server runs a release whose leader does not look after queues. */
-  get #isBelowLevel3(): boolean {
-    return this.#earlierLevel < 3 && this.#stage.servers.earlier.size > 0
   }
 
   #perform(
@@ -99,7 +83,7 @@ class QueueRun implements Session {
       const finish = (): Effect.Effect<string, unknown> => {
         if (job.isPostponed && running !== undefined && job.attempts.length === 1) {
           end("postponed")
-          return Effect.fail(new (version.JobQueue ?? JobQueue).RetryLater({ delay: backoffMs }))
+          return Effect.fail(new version.JobQueue.RetryLater({ delay: backoffMs }))
         }
         const fails = job.attempts.filter(({ result }) => result === "failed").length < job.failures
         end(fails ? "failed" : "done")
@@ -119,10 +103,8 @@ class QueueRun implements Session {
       const { draws, name, place } = program
       const stage = this.#stage
       const ledger = this.#ledger
-      // Below level 3, only workers give turns to groups, and those of level 1 can't.
-      const needsTurns = place === 1 && this.#uses.has("groups") && this.#isBelowLevel3
-      const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
-      const connect = version.JobQueue !== undefined && draws.happens(0.75) ? jobQueue : persistedQueue
+      const version = draws.pick(this.#versions)
+      const connect = draws.happens(0.75) ? jobQueue : persistedQueue
       const concurrency = place === 1 || (!this.#hasOneWorker && draws.happens(0.8)) ? draws.pick([1, 1, 2, 4]) : 0
       stage.note(
         `${name} has level ${version.level}, ${
@@ -157,8 +139,7 @@ class QueueRun implements Session {
       stage.simulator.after(250, look)
     }
     look()
-    // Only servers of level 3 correct a delay that a program has taken from its wrong clock.
-    const isUpgraded = earlier.size > 0 && (draws.happens(0.7) || this.#conditions.hasWrongClock)
+    const isUpgraded = earlier.size > 0 && draws.happens(0.7)
     const restarted = isUpgraded ? [...earlier.keys()] : ids.filter((id) => !earlier.has(id) && draws.happens(0.2))
     for (const id of restarted) {
       yield* Effect.sleep(draws.between(1, Math.floor(this.#plan.faultyMs / restarted.length)))
@@ -175,13 +156,8 @@ class QueueRun implements Session {
   })
 
   #mayStay(key: string): boolean {
-    const hasLevel3 = !this.#isBelowLevel3
-    // These keys need a leader of level 3 if no worker is left.
-    if (!hasLevel3 && /^(expiring|limits|logs)\//.test(key)) return true
     // A record can be removed without its key of expiry.
-    if (key.startsWith("expiring/")) return Number(key.split("/")[1]) > this.#plan.epochMs + 3_600_000
-    // Workers of level 1 end a job without its turn, and below level 3 only a worker notices that.
-    return key.startsWith("groups/turns/") && this.#conditions.hasLevel1 && !hasLevel3
+    return key.startsWith("expiring/") && Number(key.split("/")[1]) > this.#plan.epochMs + 3_600_000
   }
 
   readonly end = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
@@ -202,7 +178,7 @@ class QueueRun implements Session {
       program,
       [queue],
       (key) => this.#mayStay(key),
-      (id) => conditions.isCurrent && !ledger.jobs.has(id)
+      (id) => !ledger.jobs.has(id)
     )
   })
 }

@@ -29,20 +29,8 @@ export interface Job {
   doneMs: number
   /** The program of its latest attempt. */
   program?: Program
-  /** True if the worker of a release was stopped while it held the result. */
-  mayRepeat?: boolean
   /** True once the operator has begun to remove the job. */
   isRemoved: boolean
-}
-
-/** The properties of a run that limit what the queues promise. */
-export interface Conditions {
-  /** True from level 4 on: a parent keeps the place that it got when it was added. */
-  readonly keepsPlaces: boolean
-  /** The leader of a release drops the results that it has not copied within a minute. */
-  readonly hasLongOutage: boolean
-  /** The worker of a release runs a parent without the result of a removed child. */
-  readonly hasReleasedWorkers: boolean
 }
 
 /** A parent may wait so long after its last child. */
@@ -51,26 +39,24 @@ const promptMs = 500
 /** A job begins at most so long after the queue has given it out. */
 const deliveryMs = 120
 
-/** The queues stand still after so long without an attempt. Current workers react sooner. */
-const stillMs = 15_000
-
 export const nameIn = (text: string): string => text.split(" ", 1)[0] ?? ""
 
 export class Backlog {
   readonly jobs = new Map<string, Job>()
   readonly shape: Shape
   readonly #stage: Stage
-  readonly #conditions: Conditions
+  /** A worker of 0.7.0 runs a parent without the result of a removed child. */
+  readonly #hasReleasedWorkers: boolean
   /** The jobs with children that have not begun. */
   readonly #parents = new Set<Job>()
   /** When a worker of each queue has last started, or has begun or ended an attempt. */
   readonly #activeMs = new Map<string, number>()
   #firstMs = Infinity
 
-  constructor(stage: Stage, shape: Shape, conditions: Conditions) {
+  constructor(stage: Stage, shape: Shape, hasReleasedWorkers: boolean) {
+    this.#hasReleasedWorkers = hasReleasedWorkers
     this.#stage = stage
     this.shape = shape
-    this.#conditions = conditions
   }
 
   /** Returns true if nothing has disturbed the run since the first job was added. */
@@ -92,21 +78,13 @@ export class Backlog {
     this.#activeMs.set(queue, this.#stage.nowMs)
   }
 
-  /** Returns true if room is limited, and no job has run for a while without a fault. */
-  get standsStill(): boolean {
-    const sinceMs = this.#stage.nowMs - stillMs
-    return this.shape.room !== undefined && this.#stage.isCalm(sinceMs)
-      && [...this.#activeMs.values()].every((activeMs) => activeMs < sinceMs)
-  }
-
   begin(program: Program, job: Job, results: ReadonlyArray<unknown>): void {
     const stage = this.#stage
     stage.note(`${program.name} runs ${job.name}`)
     if (job.flow.isRefused) stage.fail("a refused job does not run", job.name)
-    if (job.doneMs < Infinity && this.#isCalm && job.mayRepeat !== true) {
+    if (job.doneMs < Infinity && this.#isCalm) {
       stage.fail("a job is completed once", `${job.name} runs again`)
     }
-    job.mayRepeat = false
     this.#checkChildren(job, results)
     this.#parents.delete(job)
     this.#checkOrder(job)
@@ -127,8 +105,7 @@ export class Backlog {
       if (child.doneMs === Infinity && !child.isRemoved) {
         this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       }
-      const mayLack = (child.isRemoved && this.#conditions.hasReleasedWorkers)
-        || (this.#conditions.hasLongOutage && this.#stage.servers.earlier.size > 0)
+      const mayLack = child.isRemoved && this.#hasReleasedWorkers
       if (results[i] === this.resultOf(child) || (results[i] === undefined && mayLack)) continue
       const text = `${name} gets ${String(results[i]).slice(0, 40)} for ${child.name}`
       this.#stage.fail("a parent gets the results of its children", text)
@@ -144,7 +121,7 @@ export class Backlog {
 
   /** Jobs that a worker has got in advance and has returned go to the front, so quick ones may. */
   #checkOrder(job: Job): void {
-    if (!this.#conditions.keepsPlaces || this.shape.isQuick) return
+    if (this.shape.isQuick) return
     for (const parent of this.#overdue()) {
       if (parent.queue !== job.queue || parent.flow.addedMs >= job.flow.sentMs) continue
       this.#stage.simulator.after(deliveryMs, () => {
@@ -156,8 +133,6 @@ export class Backlog {
 
   /** Looks for parents that wait beside idle workers. Call it several times in a second. */
   checkWaiting(): void {
-    // Below level 4, the leader releases parents with commands of its own, which can be late.
-    if (!this.#conditions.keepsPlaces) return
     const idleMs = this.#stage.nowMs - promptMs
     const parent = this.#overdue().find(({ queue }) => (this.#activeMs.get(queue) ?? Infinity) < idleMs)
     if (parent !== undefined) this.#failLate(`${parent.name} waits beside idle workers`)

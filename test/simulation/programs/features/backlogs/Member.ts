@@ -2,7 +2,6 @@
  * A program that adds flows to a backlog until it is refused, and works them off.
  */
 import * as Effect from "effect/Effect"
-import * as Stream from "effect/Stream"
 import { isRefused } from "../../../../../src/features/queue/client/QueueClient.ts"
 import type * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
@@ -114,13 +113,6 @@ export class Member {
       return fails ? yield* Effect.fail("e".repeat(backlog.shape.resultBytes)) : backlog.resultOf(job)
     }
   )
-
-  /** Returns the jobs of a queue that this program has done, and whose results wait for room. */
-  readonly parkedIn = Effect.fnUntraced({ self: this }, function*(this: Member, queue: Queue) {
-    const running = yield* Effect.orElseSucceed(Stream.runCollect(queue.jobs("running")), () => [])
-    return running.flatMap(({ payload = "" }) => this.#backlog.jobs.get(nameIn(payload)) ?? [])
-      .filter(({ doneMs, program }) => program === this.#program && doneMs < Infinity)
-  })
 
   /** Runs the jobs of a queue until it is interrupted. */
   readonly work = Effect.fnUntraced({ self: this }, function*(this: Member, queue: Queue) {

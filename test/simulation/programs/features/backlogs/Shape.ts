@@ -39,7 +39,7 @@ export interface Shape {
   readonly reporting: number
   readonly keeping: number
   readonly ttl: number
-  /** True if workers end their jobs with transactions, as those of levels 1 and 2 do. */
+  /** True if workers end their jobs with transactions, as those of 0.7.0 do on a store that was built by hand. */
   readonly endsInTransactions: boolean
 }
 
@@ -51,14 +51,13 @@ const layouts = [
   { parents: "other", children: fullQueue }
 ]
 
-/** Only servers and workers of level 4 promise to empty a queue that `mayBeFull`. */
-export const drawShape = (draws: Draws, mayBeFull: boolean): Shape => {
+export const drawShape = (draws: Draws): Shape => {
   const drawn = draws.pick<Room>([
     { kind: "quota", bytesMax: 64 << 10 },
     { kind: "quota", bytesMax: 128 << 10 },
     { kind: "store", bytesMax: 192 << 10 }
   ])
-  const room = draws.happens(0.5) && mayBeFull ? drawn : undefined
+  const room = draws.happens(0.5) ? drawn : undefined
   const payloadBytes = draws.pick([0, 300, 1000])
   const resultBytes = draws.pick([100, 400, 400, 3000])
   // A flow whose results don't fit into the reserve can never end.

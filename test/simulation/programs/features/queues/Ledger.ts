@@ -9,7 +9,7 @@ import { backoffMs, type Settings } from "./Version.ts"
 
 export interface Attempt {
   readonly program: Program
-  /** True if the worker is a `JobQueue` of level 3 or more, which knows flows and limits. */
+  /** True if the worker is a `JobQueue`, which knows flows and limits. */
   readonly knowsFlows: boolean
   readonly fromMs: number
   toMs: number
@@ -44,16 +44,6 @@ export interface Job {
 
 /** The properties of a run that limit what the queue promises. */
 export interface Conditions extends Settings {
-  /**
-   * True if programs of level 1 take part. They ignore pauses, forget options, and use their own
-   * clocks.
-   */
-  readonly hasLevel1: boolean
-  readonly hasLevel2: boolean
-  /**
-   * True if the servers make all decisions, because all programs and servers are of this version.
-   */
-  readonly isCurrent: boolean
   /** True if all servers are down for minutes. */
   readonly hasLongOutage: boolean
   /** True if the wall clock of a program jumps. */
@@ -96,7 +86,7 @@ export class Ledger {
   }
 
   /**
-   * Judges the beginning of an attempt. Only a `JobQueue` of level 3 or more has `results` of
+   * Judges the beginning of an attempt. Only a `JobQueue` has `results` of
    * children.
    */
   begin(program: Program, job: Job, results: ReadonlyArray<unknown> | undefined): Attempt {
@@ -145,13 +135,13 @@ export class Ledger {
     if (counted.filter(({ result }) => result === "done").length >= rounds) fail("a job is completed once", " again")
     if (job.isGone && this.#stage.servers.clusters === 1) fail("a removed job does not run", "")
     const failures = counted.filter(({ result }) => result === "failed").length
-    if (failures >= rounds * job.attemptsMax && !this.conditions.hasLevel1) {
+    if (failures >= rounds * job.attemptsMax) {
       fail("a job has no more attempts than it allows", ` after ${failures} attempts`)
     }
   }
 
   #checkGroup({ group, name }: Job): void {
-    if (group === undefined || this.conditions.hasLevel1) return
+    if (group === undefined) return
     const others = [...this.jobs.values()].filter((job) =>
       job.group === group && job.attempts.some((attempt) => attempt.result === undefined && this.#counts(attempt))
     )
@@ -165,7 +155,7 @@ export class Ledger {
     for (const [i, child] of children.entries()) {
       if (!isDone(child)) this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       // Other workers may store no result, or forget that a job has children.
-      const hasResult = child.attempts.every(({ knowsFlows }) => knowsFlows) && !this.conditions.hasLevel1 &&
+      const hasResult = child.attempts.every(({ knowsFlows }) => knowsFlows) &&
         !mayLoseResults
       if (results === undefined || results[i] === child.name || !hasResult) continue
       this.#stage.fail("a parent gets the results of its children", `${name} gets ${JSON.stringify(results)}`)
@@ -187,11 +177,11 @@ export class Ledger {
   /** Several workers, and jobs that a worker gets in advance, make the order approximate. */
   #checkOrder(job: Job): void {
     const { nowMs, programs } = this.#stage
-    if (this.conditions.hasLevel1 || programs.length > 2 || !this.#stage.isCalm(nowMs - settleMs)) return
+    if (programs.length > 2 || !this.#stage.isCalm(nowMs - settleMs)) return
     for (const other of this.jobs.values()) {
-      // From level 4 on, an urgent job takes the turn of its group.
+      // An urgent job takes the turn of its group.
       const hasTurn = other.group === undefined
-        || (this.conditions.isCurrent && other.group === job.group && other.priority > job.priority)
+        || (other.group === job.group && other.priority > job.priority)
       const isPlain = hasTurn && other.children.length === 0 && other.attempts.length === 0 &&
         this.#readyMs(other) < nowMs - promptMs
       const isBefore = other.priority > job.priority
@@ -201,7 +191,7 @@ export class Ledger {
   }
 
   #checkDelay(job: Job): void {
-    const { hasWrongClock, isCurrent } = this.conditions
+    const { hasWrongClock } = this.conditions
     const { nowMs } = this.#stage
     // A program that gets no time from the leader within a second uses its own clock.
     const mayLackTime = !this.#stage.isCalm(0) || job.addedMs - job.sentMs > 950
@@ -212,7 +202,7 @@ export class Ledger {
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower. A worker counts the leader's time with
     // its own clock for up to ten seconds.
-    const errorMs = 2 + (isCurrent && isPause ? 0.03 * Math.min(nowMs, 10_000) : 0.07 * nowMs)
+    const errorMs = 2 + (isPause ? 0.03 * Math.min(nowMs, 10_000) : 0.07 * nowMs)
     if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isCalm(0))) {
       this.#stage.fail("a delayed job does not begin early", `${job.name} is due at ${dueMs.toFixed(0)} ms`)
     }
@@ -233,7 +223,7 @@ export class Ledger {
   /** Looks for jobs that wait without a reason. Call it several times in a second. */
   checkWaiting(): void {
     const { nowMs } = this.#stage
-    const { hasLevel1, hasWrongClock, limit, ttl } = this.conditions
+    const { hasWrongClock, limit, ttl } = this.conditions
     const free = [...this.room].find(([{ isDead }, room]) => !isDead && room > 0)?.[0]
     const before = this.#waiting
     this.#waiting = new Map()
@@ -243,7 +233,7 @@ export class Ledger {
     if (limit !== undefined && this.#begunSince(nowMs - limit.per).length > 0) return
     const jobs = [...this.jobs.values()]
     const isBusy = (group: string) =>
-      hasLevel1 || jobs.some((job) => job.group === group && job.attempts.some(({ toMs }) => toMs > nowMs - promptMs))
+      jobs.some((job) => job.group === group && job.attempts.some(({ toMs }) => toMs > nowMs - promptMs))
     for (const job of jobs) {
       if (this.#readyMs(job) + 0.07 * nowMs > nowMs || (job.group !== undefined && isBusy(job.group))) continue
       const sinceMs = before.get(job) ?? nowMs

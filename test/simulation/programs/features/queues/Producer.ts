@@ -146,7 +146,7 @@ export class Producer {
     const job = this.#newJob(isQuick)
     const { name } = job
     const isChanged = queue !== undefined && this.#does("changes")
-    const isFlow = queue !== undefined && this.#client.version.level >= 3 && !isQuick && this.#does("flows")
+    const isFlow = queue !== undefined && !isQuick && this.#does("flows")
     const options = {
       ...this.#optionsOf(job, isChanged || this.#does("ownIds")),
       ...(isFlow ? { children: this.#childrenOf(job) } : {})
@@ -160,9 +160,7 @@ export class Producer {
     if (options.id === undefined || isInTransaction || !(isChanged || draws.happens(0.3))) return
     yield* Effect.sleep(draws.between(1, draws.pick([20, 1000])))
     if (!isChanged) return yield* Effect.asVoid(this.#call(`adds ${name} again`, add(name, options)))
-    // A worker of level 2 stops giving turns to a group if the job that it has chosen is removed.
-    const mayStall = this.#ledger.conditions.hasLevel2 && withDescendants(job).some((one) => one.group !== undefined)
-    job.change = mayStall ? "retry" : draws.pick(["retry", "remove"])
+    job.change = draws.pick(["retry", "remove"])
     if (job.change === "remove") { for (const one of withDescendants(job)) one.change = "remove" }
     const isConfirmed = yield* this.#call(`calls ${job.change} for ${name}`, queue[job.change](name))
     job.isGone = isConfirmed && job.change === "remove"

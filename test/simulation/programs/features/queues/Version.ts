@@ -12,14 +12,12 @@ import * as Schema from "effect/Schema"
 import * as KeyValueStore from "../../../../../src/features/KeyValueStore.ts"
 import * as Persistence from "../../../../../src/features/persistence/Persistence.ts"
 import * as JobQueue from "../../../../../src/features/queue/JobQueue.ts"
-import { keysOf, type QueueKeys } from "../../../../../src/features/queue/model/QueueKeys.ts"
 import * as Txn from "../../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestHooks from "../../../../../src/services/time/TestHooks.ts"
 import { levelMax } from "../../../../../src/support/Features.ts"
 import type { Program } from "../../../../../src/testing/programs/Program.ts"
 
-/** The modules of a release have only a part of today's members. */
 export interface Version {
   /** The highest feature level of its servers. */
   readonly level: number
@@ -27,20 +25,17 @@ export interface Version {
   readonly KeyValueStore: typeof KeyValueStore
   readonly Persistence: typeof Persistence
   readonly Txn: typeof Txn
-  /** Absent at level 1. */
-  readonly JobQueue?: typeof JobQueue
-  /** Resets the state of its modules, so that a run does not depend on the runs before it. */
-  readonly reset?: () => void
+  readonly JobQueue: typeof JobQueue
 }
 
 export const current: Version = { level: levelMax, JobQueue, KeyValueClient, KeyValueStore, Persistence, Txn }
 
 /**
- * From level 3 on, a process counts the jobs that it adds in transactions. Once that number exceeds
+ * A process counts the jobs that it adds in transactions. Once that number exceeds
  * those of all other jobs, their order no longer depends on the runs before.
  */
-export const countJobs = (count: (keys: QueueKeys, revision: number, move: () => void) => unknown): void => {
-  for (let i = 0; i < 1000; i++) count(keysOf("unused"), 0, () => {})
+export const countJobs = (count: () => unknown): void => {
+  for (let i = 0; i < 1000; i++) count()
 }
 
 countJobs(TestHooks.none.serial)
@@ -58,7 +53,7 @@ export const backoffMs = 200
 export interface Settings {
   readonly ttl: number
   readonly groupLimit: number
-  /** True if only the jobs carry `groupLimit`. From level 4 on, workers can enforce it, too. */
+  /** True if only the jobs carry `groupLimit`. */
   readonly isGroupLimitOfJobs?: boolean
   /** The limit of the workers that know limits. */
   readonly limit?: { readonly jobs: number; readonly per: number } | undefined
@@ -71,7 +66,7 @@ export interface Client {
   readonly queue?: JobQueue.JobQueue<string, string>
   readonly add: (name: string, options: JobQueue.AddOptions) => Effect.Effect<unknown, unknown>
   readonly work: (
-    /** Only a `JobQueue` of level 3 or more passes the job. */
+    /** Only a `JobQueue` passes the job. */
     perform: (name: string, job?: JobQueue.RunningJob) => Effect.Effect<string, unknown>,
     concurrency: number
   ) => Effect.Effect<void, unknown>
@@ -82,7 +77,7 @@ export const jobQueue = Effect.fnUntraced(
   function*(version: Version, program: Program, { groupLimit, isGroupLimitOfJobs, limit, ttl }: Settings) {
     const store = version.KeyValueClient.make(program.client)
     const open = (options: { readonly groupLimit?: number }) =>
-      (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, ...options }).pipe(
+      version.JobQueue.make<string, string>({ name: queueName, ...options }).pipe(
         Effect.provideService(version.KeyValueClient.KeyValueClient, store)
       )
     const queue = yield* open({ groupLimit })
@@ -93,10 +88,7 @@ export const jobQueue = Effect.fnUntraced(
       store,
       queue,
       add: (name, options) => queue.add(name, options),
-      work: (perform, concurrency) =>
-        version.level >= 3
-          ? worked.work(perform, { ...options, concurrency, limit })
-          : queue.work((name) => perform(name), { ...options, concurrency })
+      work: (perform, concurrency) => worked.work(perform, { ...options, concurrency, limit })
     } satisfies Client
   }
 )

@@ -30,8 +30,6 @@ class Replay {
   readonly #groups = new Map<string, string | undefined>()
   /** The number of times that each job was stored. */
   readonly additions = new Map<string, number>()
-  /** The ids of the records that released workers keep with a lease. */
-  readonly #leased = new Set<string>()
   #isPaused = false
   #revision = 0
 
@@ -48,21 +46,14 @@ class Replay {
   apply({ changes, revision }: KeyValueClient.Changes): void {
     this.#revision = revision
     const ids = new Set<string>()
-    const idle = new Set<string>()
     for (const change of changes) {
       const key = change.key.slice(root.length)
       const value = change.type === "put" ? decoder.decode(change.value) : undefined
       this.#stage.note(`revision ${revision}: ${key} ${value === undefined ? "is deleted" : `= ${value.slice(0, 90)}`}`)
       if (key === "paused") this.#isPaused = value !== undefined
-      if (key.startsWith("ended/") && change.type === "put" && change.lease !== 0) this.#leased.add(idOf(key))
       if (key.startsWith("jobs/")) this.#changeJob(idOf(key), value)
       else if (states.some((state) => key.startsWith(state))) this.#changePlace(key, value)
-      else {
-        // Released workers look only at the first change of their key in a revision.
-        if (key.startsWith("idle/") && idle.has(key)) this.#fail("an idle key changes once in a revision", key)
-        idle.add(key)
-        continue
-      }
+      else continue
       ids.add(idOf(key))
     }
     for (const id of ids) {
@@ -75,7 +66,7 @@ class Replay {
     }
     for (const group of new Set(this.#groups.values())) {
       const running = [...this.#groups].filter(([, one]) => one === group).map(([key]) => key)
-      if (group === undefined || this.#conditions.hasLevel1 || running.length <= this.#conditions.groupLimit) continue
+      if (group === undefined || running.length <= this.#conditions.groupLimit) continue
       this.#fail("a group keeps its limit", running.join(", "))
     }
   }
@@ -96,9 +87,7 @@ class Replay {
     if (before !== undefined) return
     const additions = (this.additions.get(name) ?? 0) + 1
     this.additions.set(name, additions)
-    // An operator who revokes the lease of a record frees its id.
-    const isFreed = this.#leased.has(id) && this.#stage.troubles.has(0, ["Revoked"])
-    if (additions > (job?.change === "retry" ? 2 : 1) && !isFreed) this.#fail("a job is added once", name)
+    if (additions > (job?.change === "retry" ? 2 : 1)) this.#fail("a job is added once", name)
   }
 
   #changePlace(key: string, value: string | undefined): void {
@@ -110,7 +99,7 @@ class Replay {
     }
     if (key.startsWith("running/") && !places.has(key)) {
       this.#groups.set(key, groupOf(value))
-      if (this.#isPaused && !this.#conditions.hasLevel1) this.#fail("a paused queue gives no job", key)
+      if (this.#isPaused) this.#fail("a paused queue gives no job", key)
     }
     places.add(key)
   }
