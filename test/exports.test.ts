@@ -1,11 +1,10 @@
 /**
  * Checks that users can import all public modules, from `dist` and from `src`, and nothing else.
  */
-import { assert, describe, expectTypeOf, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { existsSync, readFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { dirname, join, resolve } from "node:path"
-import type { RaftNode, TransportHttp, TransportSocket } from "titan-raft"
 
 const root = resolve(import.meta.dirname, "..")
 const manifest: {
@@ -85,13 +84,5 @@ describe("package.json", () => {
     }
     assert.include(packagesOf("StorageFile"), "node:fs")
     assert.deepStrictEqual([...core, ...services, ...client].flatMap(packagesOf), [])
-  })
-})
-
-describe("a type with a new name", () => {
-  it("keeps its earlier name too", () => {
-    expectTypeOf<RaftNode.Entrance>().toEqualTypeOf<RaftNode.NodeRequests>()
-    expectTypeOf<TransportHttp.Limits>().toEqualTypeOf<TransportHttp.PeerLimits>()
-    expectTypeOf<TransportSocket.Limits>().toEqualTypeOf<TransportSocket.PeerLimits>()
   })
 })

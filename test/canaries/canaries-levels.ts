@@ -1,6 +1,7 @@
 /** Feature levels: bugs that let servers of different versions reach different states. */
 import type { Canary } from "./canaries.ts"
 
+const minimum = ["test/services/node/cluster/MinimumLevel.test.ts"]
 const upgrades = ["test/services/RaftNodeLevels.test.ts"]
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -102,5 +103,71 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: upgrades,
     property: /refuses both while servers of Titan 0\.1\.0 run the first version/
+  },
+  {
+    id: "FL2a",
+    rule: "levels",
+    bug: "a cluster below the minimum level waits for a member that is down",
+    file: "src/services/node/cluster/FeatureLevels.ts",
+    find: "this.minimum.isMissing(state) ? levelMin : 0",
+    replace: "0",
+    caughtBy: "tests",
+    tests: minimum,
+    property: /reaches the minimum while a member is down/
+  },
+  {
+    id: "FL2b",
+    rule: "levels",
+    bug: "servers talk to a peer that supports less than the minimum level",
+    file: "src/layers/peer/TransportMemory.ts",
+    find: " || isOutdated(peer)\n",
+    replace: "\n",
+    caughtBy: "tests",
+    tests: minimum,
+    property: /refuses a member with the old release/
+  },
+  {
+    id: "FL2c",
+    rule: "levels",
+    bug: "the leader raises the level to the minimum although upgrades are held",
+    file: "src/services/node/cluster/MinimumLevel.ts",
+    find: "if (!Founding.isFounding(state)) return !isHeld",
+    replace: "if (!Founding.isFounding(state)) return true",
+    caughtBy: "tests",
+    tests: minimum,
+    property: /while upgrades are held/
+  },
+  {
+    id: "FL2d",
+    rule: "levels",
+    bug: "the leader raises the level above that of a member which an own transport lets in",
+    file: "src/services/node/cluster/MinimumLevel.ts",
+    find: "this.#outdated(state).length > 0",
+    replace: "this.#outdated(state).length < 0",
+    caughtBy: "tests",
+    tests: minimum,
+    property: /names the old member/
+  },
+  {
+    id: "FL2e",
+    rule: "levels",
+    bug: "a leader takes commands below the minimum level",
+    file: "src/services/node/cluster/MinimumLevel.ts",
+    find: "this.#isApplied = this.#place === undefined",
+    replace: "this.#isApplied = true",
+    caughtBy: "tests",
+    tests: minimum,
+    property: /while upgrades are held/
+  },
+  {
+    id: "FL2f",
+    rule: "levels",
+    bug: "a new cluster begins without waiting for its voters",
+    file: "src/services/node/cluster/MinimumLevel.ts",
+    find: "now() - this.#requestedMs >= foundingMsMax",
+    replace: "now() >= 0",
+    caughtBy: "tests",
+    tests: ["test/services/node/cluster/Founding.test.ts"],
+    property: /until that server has returned once/
   }
 ]

@@ -99,13 +99,13 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "K9",
     rule: "store",
-    bug: "older servers receive snapshots in an order that they refuse",
-    file: "src/layers/kv/store/Snapshots.ts",
-    find: "state.hasLongCharacters ? inTextOrder(keys, \"\") : keys.entries()",
-    replace: "keys.entries()",
+    bug: "a snapshot of format 1 is refused if its keys are in the order of UTF-16",
+    file: "src/layers/kv/store/Content.ts",
+    find: "key > this.#lastKey || (ByteKeys",
+    replace: "key > this.#lastKey && (ByteKeys",
     caughtBy: "tests",
-    tests: snapshots,
-    property: /the order of Titan 0\.1\.0/
+    tests: ["test/layers/kv/store/Content.test.ts"],
+    property: /reads format 1/
   },
   {
     id: "K10",

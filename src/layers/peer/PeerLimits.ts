@@ -51,15 +51,6 @@ export interface PeerLimits extends WindowLimits {
 }
 
 /**
- * The name of `PeerLimits` in Titan 0.1.0.
- *
- * @deprecated Use `PeerLimits`.
- * @category options
- * @since 0.1.0
- */
-export type Limits = PeerLimits
-
-/**
  * The default limits. A transport's options override them, and a long election timeout raises
  * `pingTimeoutMs` and `connectTimeoutMs`.
  */

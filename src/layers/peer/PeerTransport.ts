@@ -55,7 +55,7 @@ import * as Outboxes from "./outbound/Outboxes.ts"
 import { defaults, limitsFor, type PeerLimits } from "./PeerLimits.ts"
 import type { TransportState } from "./TransportState.ts"
 
-export type { Limits, PeerLimits } from "./PeerLimits.ts"
+export type { PeerLimits } from "./PeerLimits.ts"
 
 /**
  * Options of a transport between processes: the server's id, the addresses of all servers, TLS and

@@ -14,7 +14,7 @@ import * as RpcConnection from "./connections/RpcConnection.ts"
 import * as PeerTransport from "./PeerTransport.ts"
 
 export { DiskRefused, PeerInbox } from "./connections/PeerInbox.ts"
-export { diskRefused, type Limits, type Options, type PeerLimits, urlOf } from "./PeerTransport.ts"
+export { diskRefused, type Options, type PeerLimits, urlOf } from "./PeerTransport.ts"
 
 /**
  * The transport of server `id`, and the `PeerInbox` to which `RaftHttp.layer` hands incoming

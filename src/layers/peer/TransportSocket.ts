@@ -18,7 +18,7 @@ import type { PeerInbox } from "./connections/PeerInbox.ts"
 import * as SocketConnection from "./connections/SocketConnection.ts"
 import * as PeerTransport from "./PeerTransport.ts"
 
-export { diskRefused, type Limits, type Options, type PeerLimits, urlOf } from "./PeerTransport.ts"
+export { diskRefused, type Options, type PeerLimits, urlOf } from "./PeerTransport.ts"
 
 /**
  * The transport of server `id` over bare connections. Its options are those of

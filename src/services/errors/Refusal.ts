@@ -25,12 +25,6 @@ export const leasesQuota = "token:leases"
 /** The value of `Forbidden.part` if the request names a lease that the token may not use. */
 export const foreignLeasePart = "a lease of another token"
 
-/**
- * The start of `Forbidden.part` if a token with limited rights is refused because the cluster's
- * feature level doesn't support such tokens yet.
- */
-export const untilLevelPart = "all data until the cluster uses feature level"
-
 const tags: ReadonlySet<unknown> = new Set<Refusal["_tag"]>(["Overloaded", "DiskFull", "Stopped"])
 
 export const isRefusal = (error: unknown): error is Refusal =>
@@ -46,7 +40,7 @@ export const missingRoleText = (
 ): string => {
   const text = `this needs a token with the role ${needed}`
   if (part === undefined) return text
-  const isAboutRights = part !== foreignLeasePart && !part.startsWith(untilLevelPart)
+  const isAboutRights = part !== foreignLeasePart
   return `${text} for ${part}${isAboutRights ? "; check the token's rights in the servers' tokens file" : ""}`
 }
 

@@ -31,7 +31,6 @@ import type { NodePart } from "./NodePart.ts"
 import type * as Observers from "./Observers.ts"
 import { BatchClock } from "./own-entries/BatchTimes.ts"
 import { ConsumerOpenings } from "./own-entries/ConsumerOpenings.ts"
-import * as DeliveryLevel from "./own-entries/DeliveryLevel.ts"
 import { refusingForgeries } from "./own-entries/Forgeries.ts"
 import { KeyAging } from "./own-entries/KeyAging.ts"
 import { KeyRecords } from "./own-entries/KeyRecords.ts"
@@ -136,7 +135,6 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   const hosted = hostedBy(machine)
   const clocks = new MachineClocks({
     ...base,
-    levels,
     admit: (entry, due) => !isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
   })
   const clock = machine.nodeHooks?.timeSource ?? base.clock
@@ -146,16 +144,15 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   })
   const records = hosted.all.flatMap((one) => {
     const delivery = one.machine.nodeHooks?.delivery
-    return delivery === undefined ? [] : [new KeyRecords({ hosted: one, delivery, levels, transport, isFrozen })]
+    return delivery === undefined ? [] : [new KeyRecords({ hosted: one, delivery, hold, transport, isFrozen })]
   })
   const declarations = new SchemaDeclarations({ ...base, hold, schemas })
   const openings = new MachineOpenings({ machine, transport, hold, isDeclaring: declarations.isDeclaring })
-  const refusals = [DeliveryLevel.make(base, levels), refusingForgeries(hosted)]
   const consumers = hosted.all.flatMap((one) => {
     const delivery = one.machine.nodeHooks?.delivery
     if (delivery === undefined) return []
     delivery.consumers.local.onAdded = () => base.offer(ticked)
-    return [new ConsumerOpenings({ hosted: one, delivery, levels, transport, isFrozen })]
+    return [new ConsumerOpenings({ hosted: one, delivery, transport, isFrozen })]
   })
   const sources = [
     timelines,
@@ -165,7 +162,7 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
     clocks,
     ...agings,
     ...records,
-    ...refusals,
+    refusingForgeries(hosted),
     ...upgrades.sources
   ]
   return { clocks, agings, sources }

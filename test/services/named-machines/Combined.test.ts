@@ -84,22 +84,18 @@ describe("state machines beside the store", () => {
       for (const id of [first, second, leader]) assert.strictEqual(yield* totalAt(id, "orders"), 1, id)
     }))
 
-  it.effect("need all servers to have the feature level of this version", () =>
+  it.effect("are not opened by bytes that an earlier release has stored", () =>
     Effect.gen(function*() {
       const earlier = supporting(() => 1)
       const { cluster, restart, store } = yield* clusterOf(earlier)
       yield* whileTimePasses(store.put("a", "before"))
       const orders = Counter.on(cluster.client, "orders")
-      const leader = yield* leaderOf(cluster)
-      const [first = "", second = ""] = others(cluster, leader).filter((id) => id !== "n4")
       // An earlier leader appends any bytes, also those that look like the opening of a machine.
       const opening = { name: "unknown", level: 0 }
       for (const bytes of [Uint8Array.of(6), NamedRequests.encodeOpening(opening)]) {
         yield* whileTimePasses(cluster.client.propose(bytes))
       }
-      yield* restart([first, second], onlyOrders)
-      assert.strictEqual((yield* failureOf(orders.propose({ add: 1 })))._tag, "Malformed")
-      yield* restart([leader], onlyOrders)
+      yield* restart(["n1", "n2", "n3"], onlyOrders)
       assert.strictEqual(yield* whileTimePasses(orders.propose({ add: 2 })), 2)
     }))
 

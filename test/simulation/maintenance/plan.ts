@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import * as Settings from "../../../src/domain/Settings.ts"
 import type { StateMachine } from "../../../src/services/StateMachine.ts"
-import { levelMax } from "../../../src/support/Features.ts"
+import { levelMax, levelMin } from "../../../src/support/Features.ts"
 import { Draws } from "../../../src/testing/Draws.ts"
 import type { Maintainer, Task } from "../../../src/testing/simulation/Maintenance.ts"
 import * as Swarm from "../../../src/testing/simulation/Swarm.ts"
@@ -54,7 +54,7 @@ const maintainerOf = (
   const deaths = new Deaths(outcomes)
   const ordeals = new Ordeals(outcomes)
   const releases = themes.includes("releases")
-    ? new Releases(outcomes, program, new Draws(plan.seed).below(levelMax))
+    ? new Releases(outcomes, program, levelMin + new Draws(plan.seed).below(levelMax - levelMin))
     : undefined
 
   const begin = (tools: Toolbox, { kind, luck, number }: Task): Effect.Effect<void> => {

@@ -9,7 +9,6 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/errors/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import {
   codecs,
   decoded,
@@ -17,7 +16,6 @@ import {
   groupedRequest,
   isGrouped,
   valuesOfMax,
-  type WatchRequest,
   watchRequest
 } from "../full-path/Messages.ts"
 import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
@@ -63,17 +61,6 @@ export const limitHistory = (
 const refuse = (reason: "Refused" | "Unavailable", message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason, message }))
 
-/**
- * Returns true if a watch must wait until this server knows the timeline of its cluster. A new
- * timeline begins with each creation, restore or recovery, and its id is part of a watch's
- * position. Without the wait, a server would answer wrongly in three cases. A server at feature
- * level 0 has no history yet. A restored server still has the backup's timeline. A lagging follower
- * would mistake a position of the present timeline for a position of another cluster.
- */
-const needsTimeline = (replica: Replica, clusterId: string, request: WatchRequest): boolean =>
-  replica.level() < firstLevel.keyHistory || replica.timeline() !== undefined
-  || (request.clusterId !== undefined && request.clusterId !== clusterId)
-
 export const start = (replica: LocalStore, extension: Extension, context: Context.Context<never>): LocalWork => {
   const hub = WatchHub.make(replica.changes, undefined, context)
   const leaseClock = LeaseKeeper.make(replica.leases, revocation)
@@ -83,9 +70,7 @@ export const start = (replica: LocalStore, extension: Extension, context: Contex
     subscribe: (given, { clusterId, timeline: awaited }) =>
       Stream.suspend(() => {
         const { bytes, scope } = unwrap(given)
-        const own = bytes[0] === extensionKind && replica.level() >= firstLevel.queueCommands
-          ? extended.subscribe(bytes)
-          : undefined
+        const own = bytes[0] === extensionKind ? extended.subscribe(bytes) : undefined
         if (own !== undefined) return own
         const grouped = isGrouped(bytes) ? decoded(groupedRequest, bytes) : undefined
         if (grouped !== undefined && grouped.watch === undefined) return hub.tellProgress(grouped.group)
@@ -98,13 +83,14 @@ export const start = (replica: LocalStore, extension: Extension, context: Contex
         if (problem !== undefined) return refuse("Refused", problem)
         const serve = (): Stream.Stream<Uint8Array, SubscriptionFailed> => {
           const timeline = replica.timeline()
-          return replica.level() < firstLevel.keyHistory || (timeline !== undefined && timeline.clusterId !== clusterId)
-            ? refuse("Unavailable", "this cluster has no watches until all its servers are upgraded")
+          return timeline !== undefined && timeline.clusterId !== clusterId
+            ? refuse("Unavailable", "this server has no watches until its cluster has begun a timeline")
             : hub.watch(request, { clusterId, timeline }, grouped?.group, scope?.keys)
         }
         if (replica.timeline()?.clusterId === clusterId) return serve()
-        const begun = awaited?.(needsTimeline(replica, clusterId, request)) ?? Stream.empty
-        return Stream.concat(begun, Stream.suspend(serve))
+        // A watch's position names the timeline, so wait for it. A restored server still has the
+        // backup's timeline, and a lagging follower would mistake a position for another cluster's.
+        return Stream.concat(awaited?.() ?? Stream.empty, Stream.suspend(serve))
       }),
     whileLeading: (leader) =>
       Effect.all([leaseClock.whileLeading(leader), limitHistory(replica, leader), ...extended.whileLeading(leader)], {

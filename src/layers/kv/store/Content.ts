@@ -18,15 +18,13 @@
  * timeline = revision u48 · previousRevision u48 · timeMs u48 · id (16 characters) · clusterId, UTF-8
  * ```
  *
- * In a record, the `length u32` counts all remaining bytes of the record. Servers write format 1
- * until all of them can read format 2 (feature level 1), and then format 2 until all can read
- * format 3 (level 2). Format 1 orders records by the UTF-16 code units of their keys, and the other
- * formats by the bytes of their keys. Equal stores produce identical snapshots. The timeline
- * (`Timeline.ts`) has the length 0 if none has begun.
+ * In a record, the `length u32` counts all remaining bytes of the record. Equal stores produce
+ * identical snapshots. The timeline (`Timeline.ts`) has the length 0 if none has begun.
  *
- * Format 4 (level 3) adds the keys that were deleted at `compactedRevision`. The header has their
- * number plus 1, because 0 means that they are unknown. Servers write format 5 instead of 4 while
- * at least one lease has an owner.
+ * Servers write format 4 at every feature level, and format 5 while at least one lease has an
+ * owner. Both have the keys that were deleted at `compactedRevision`. The header has their number
+ * plus 1, because 0 means that they are unknown. Formats 1 to 3 are only read. Format 1 orders
+ * records by the UTF-16 code units of their keys, and the others by the bytes of their keys.
  *
  * In a change, the previous value has the length 0 if the key did not exist before. The new value
  * is not written, because it is the previous value of the key's next change, or else is in the
@@ -42,7 +40,6 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { ChunkReader } from "../../../support/ChunkReader.ts"
-import { firstLevel, hasFeature } from "../../../support/Features.ts"
 import { reusedMemory, toBuffer } from "../../wire/Buffers.ts"
 import type { Timeline } from "../full-path/Messages.ts"
 import * as ByteKeys from "./ByteKeys.ts"
@@ -62,19 +59,16 @@ export interface State {
   readonly lastRevision: LogIndex
   readonly count: number
   /**
-   * The keys and values, sorted as the snapshot format requires. The iterator may reuse the same
+   * The keys and values, sorted by the bytes of the keys. The iterator may reuse the same
    * array for every pair.
    */
   readonly entries: Iterable<readonly [key: ByteKey, stored: StoredValue.StoredValue]>
-  /** The state that format 1 lacks. It is absent at feature level 0, which writes format 1. */
-  readonly coordination?: {
-    readonly level: number
-    readonly compactedRevision: LogIndex
-    readonly compactedDeletions?: ReadonlyArray<ByteKey> | undefined
-    readonly leases: GrantsView
-    readonly history: View
-    readonly timeline?: Timeline | undefined
-  }
+  readonly level: number
+  readonly compactedRevision: LogIndex
+  readonly compactedDeletions?: ReadonlyArray<ByteKey> | undefined
+  readonly leases: GrantsView
+  readonly history: View
+  readonly timeline?: Timeline | undefined
 }
 
 /**
@@ -109,15 +103,6 @@ const writeStored = (pieces: Pieces, { at, length, page }: StoredValue.StoredVal
   pieces.copy(page.bytes, at, at + length)
 }
 
-const writeStored1 = (pieces: Pieces, stored: StoredValue.StoredValue): void => {
-  const { at, page } = stored
-  const valueBytes = StoredValue.valueBytes(stored)
-  pieces.uint(valueBytes + revisionsBytes, 4)
-  pieces.copy(page.bytes, at, at + valueBytes)
-  pieces.uint(StoredValue.revision(stored), 6)
-  pieces.uint(StoredValue.version(stored), 6)
-}
-
 const idBytes = 16
 /** The bytes of a timeline before the id of its cluster. */
 const timelineHeadBytes = 18 + idBytes
@@ -140,53 +125,37 @@ const readTimeline = (bytes: Buffer, at: number, end: number): Timeline | undefi
     clusterId: bytes.toString("utf8", at + timelineHeadBytes, end)
   }
 
-const snapshotFormat = ({ coordination }: State): number => {
-  if (coordination === undefined) return 1
-  if (coordination.leases.hasOwners) return 5
-  if (hasFeature(coordination, "compactedDeletions")) return 4
-  return hasFeature(coordination, "timelines") ? 3 : 2
-}
-
-/** The bytes after the value in a record of format 1. */
-const revisionsBytes = 12
-
 function* piecesOf(state: State): Generator<Uint8Array, void> {
-  const { coordination, count, entries, lastRevision } = state
-  const format = snapshotFormat(state)
-  const deletions = format >= 4 ? coordination?.compactedDeletions : undefined
+  const { compactedDeletions: deletions, compactedRevision, count, entries, history, lastRevision, leases } = state
   const pieces = new Pieces()
   pieces.latin1(magic)
-  pieces.uint(format, 1)
+  pieces.uint(leases.hasOwners ? 5 : 4, 1)
   pieces.uint(lastRevision, 6)
   pieces.uint(count, 6)
-  if (coordination !== undefined) {
-    const { compactedRevision, history, leases, level } = coordination
-    pieces.uint(level, 1)
-    pieces.uint(compactedRevision, 6)
-    pieces.uint(leases.count, 6)
-    pieces.uint(history.endPosition - history.firstPosition, 6)
-    if (level >= firstLevel.compactedDeletions) pieces.uint(deletions === undefined ? 0 : deletions.length + 1, 6)
-    if (level >= firstLevel.timelines) writeTimeline(pieces, coordination.timeline)
-    for (const [lease, { owner = "", revision, ttlMs }] of leases.entries) {
-      pieces.uint(Math.floor(lease / 2 ** 48), 1)
-      pieces.uint(lease % 2 ** 48, 6)
-      pieces.uint(ttlMs, 6)
-      pieces.uint(revision, 6)
-      if (format === 5) {
-        pieces.uint(owner.length, 1)
-        pieces.latin1(owner)
-      }
-      yield* pieces.takeFull()
+  pieces.uint(state.level, 1)
+  pieces.uint(compactedRevision, 6)
+  pieces.uint(leases.count, 6)
+  pieces.uint(history.endPosition - history.firstPosition, 6)
+  pieces.uint(deletions === undefined ? 0 : deletions.length + 1, 6)
+  writeTimeline(pieces, state.timeline)
+  for (const [lease, { owner = "", revision, ttlMs }] of leases.entries) {
+    pieces.uint(Math.floor(lease / 2 ** 48), 1)
+    pieces.uint(lease % 2 ** 48, 6)
+    pieces.uint(ttlMs, 6)
+    pieces.uint(revision, 6)
+    if (leases.hasOwners) {
+      pieces.uint(owner.length, 1)
+      pieces.latin1(owner)
     }
+    yield* pieces.takeFull()
   }
-  const write = coordination === undefined ? writeStored1 : writeStored
   for (const [key, stored] of entries) {
     pieces.uint(key.length, 2)
     pieces.latin1(key)
-    write(pieces, stored)
+    writeStored(pieces, stored)
     if (pieces.hasFull) yield* pieces.takeFull()
   }
-  if (coordination !== undefined) yield* writeChanges(pieces, coordination.history)
+  yield* writeChanges(pieces, history)
   for (const key of deletions ?? []) {
     pieces.uint(key.length, 2)
     pieces.latin1(key)
@@ -246,6 +215,8 @@ export interface Receiver {
 /** The size of the fixed header, by format. In formats 3 to 5, the timeline follows it. */
 const headerBytes = { 1: 16, 2: 35, 3: 37, 4: 43, 5: 43 } as const
 const leaseBytes = 19
+/** The bytes after the value in a record of format 1. */
+const revisionsBytes = 12
 
 /** Several records of one kind. */
 interface Section {
@@ -452,8 +423,8 @@ class Reader {
 }
 
 /**
- * Reads a snapshot, and passes its content to `receiver`. Dies if the bytes are not in a format
- * that `write` produces.
+ * Reads a snapshot, and passes its content to `receiver`. Dies if the bytes are in none of the
+ * formats.
  */
 export const read = <E>(content: Stream.Stream<Uint8Array, E>, receiver: Receiver): Effect.Effect<Header, E> =>
   Effect.suspend(() => {

@@ -10,7 +10,6 @@ import * as Content from "./Content.ts"
 import { History } from "./History.ts"
 import type { CountedPart } from "./PartSizes.ts"
 import { State } from "./State.ts"
-import { inTextOrder } from "./TextOrder.ts"
 
 /**
  * Captures the present state, and returns a stream that writes it as a snapshot later. Capturing is
@@ -19,17 +18,17 @@ import { inTextOrder } from "./TextOrder.ts"
 export const capture = (state: State): Stream.Stream<Uint8Array> => {
   const keys = state.keys.view()
   const { compactedDeletions, compactedRevision, level, revision, timeline } = state
-  const common = { lastRevision: revision, count: keys.size }
-  if (level < firstLevel.transactions) {
-    const entries = state.hasLongCharacters ? inTextOrder(keys, "") : keys.entries()
-    return Content.write({ ...common, entries })
-  }
-  const leases = state.grants.view()
-  const history = state.history.view()
   return Content.write({
-    ...common,
+    lastRevision: revision,
+    count: keys.size,
     entries: keys.entries(),
-    coordination: { level, compactedRevision, compactedDeletions, leases, history, timeline }
+    level,
+    compactedRevision,
+    // Below this level, servers that started from a snapshot don't know the deletions.
+    compactedDeletions: level < firstLevel.compactedDeletions ? undefined : compactedDeletions,
+    leases: state.grants.view(),
+    history: state.history.view(),
+    timeline
   })
 }
 
@@ -39,8 +38,8 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
  */
 export const hashing = (store: { readonly state: State }): StateHashing => ({
   name: storeName,
-  // The hash is taken over the snapshot's bytes, but a new snapshot format needs no new version
-  // here. The feature level decides the format, and it is the same on all servers.
+  // The hash is taken over the snapshot's bytes. A new snapshot format needs no new version here
+  // if it begins with a feature level, because the level is the same on all servers.
   version: "1",
   isReady: () => store.state.level >= firstLevel.storeHashes,
   capture: Effect.sync(() => {
@@ -50,7 +49,11 @@ export const hashing = (store: { readonly state: State }): StateHashing => ({
       lastRevision: revision,
       count: keys.size,
       entries: keys.entries(),
-      coordination: { level, compactedRevision: 0, leases: grants.view(), history: new History(0).view(), timeline }
+      level,
+      compactedRevision: 0,
+      leases: grants.view(),
+      history: new History(0).view(),
+      timeline
     })
   })
 })

@@ -1,6 +1,5 @@
 /**
- * Visits keys in the order of their UTF-16 code units. The lists and snapshots of Titan 0.1.0 have
- * this order.
+ * Visits keys in the order of their UTF-16 code units. The answers of `list` have this order.
  *
  * This order differs from the order of UTF-8 bytes only for characters beyond U+FFFF. In UTF-16,
  * they begin with surrogates, and so sort before U+E000 to U+FFFF. In UTF-8, they begin with 0xF0

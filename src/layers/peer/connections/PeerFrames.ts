@@ -10,7 +10,7 @@
  *   3 messages  `MessageFrame.ts`
  *   4 asking    like 3, but acknowledged; empty when it only checks that the server is there
  *   5 heard     acknowledges the oldest pending frame of kind 4 and all frames before it; has the
- *               sender's wall clock as a float64, which earlier versions neither send nor read
+ *               sender's wall clock as a float64
  * ```
  */
 import * as Frames from "../../wire/Frames.ts"

@@ -34,7 +34,7 @@ export { peerPath as path } from "../../http/RpcPaths.ts"
 /**
  * The relation of a server to a cluster. `New`: its log is empty, and it does not know its cluster
  * yet. `Waiting`: a member has to add it. `Member`: it belongs to a cluster. Messages carry this
- * state in the field `standing`, which older versions of Titan omit.
+ * state in the field `standing`, and a server refuses a peer that omits it.
  */
 export const MemberState = Schema.Literals(["New", "Waiting", "Member"])
 export type MemberState = typeof MemberState.Type
@@ -55,7 +55,7 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
     "NotRemembered",
     "UnknownToken",
     "NotAdded",
-    // Used only locally, and never sent, because earlier versions don't know this reason.
+    // Used only locally, and never sent.
     "Level"
   ]),
   message: Schema.String,
@@ -110,7 +110,7 @@ export const Welcome = Schema.Struct({
    * with.
    */
   voters: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** The feature level that the called server supports; absent for 0. */
+  /** The feature level that the called server supports; 0 if absent. */
   level: Schema.optionalKey(Schema.Int),
   /** The named state machines of the called server, and the highest feature level of each. */
   machines: Schema.optionalKey(Schema.Record(Schema.String, Schema.Int)),
@@ -119,8 +119,8 @@ export const Welcome = Schema.Struct({
   /** The URL at which the called server serves clients of etcd, if it does. */
   etcdUrl: Schema.optionalKey(Schema.String),
   /**
-   * True if the called server can reassemble a large message that is sent in fragments
-   * (`wire/Fragments.ts`).
+   * Always true: the called server can reassemble a large message that is sent in fragments
+   * (`wire/Fragments.ts`). A server refuses a peer that omits it.
    */
   joinsFragments: Schema.optionalKey(Schema.Boolean),
   /** A random id that the called process made at its start, to tell it from a copy of itself. */
@@ -149,14 +149,14 @@ export class Hello extends Rpc.make("Hello", {
     isLeader: Schema.optionalKey(Schema.Boolean),
     /** Says whether the caller is new, waits to be added, or is a member. */
     standing: Schema.optionalKey(MemberState),
-    /** The feature level that the caller supports; absent for 0. */
+    /** The feature level that the caller supports; 0 if absent. */
     level: Schema.optionalKey(Schema.Int),
     /** A random id that the calling process made at its start, to tell it from a copy of itself. */
     processId: Schema.optionalKey(Schema.String)
   },
   success: Schema.Struct({
     token: Schema.String,
-    /** True if the called server supports the RPC `Time`. */
+    /** Always true. A caller of 0.7.0 uses the RPC `Time` only if it sees this field. */
     hasTime: Schema.optionalKey(Schema.Boolean),
     ...Welcome.fields
   }),

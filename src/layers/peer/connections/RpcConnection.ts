@@ -75,8 +75,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   // Wait for the connection before the first call. An interrupted RPC call sends the peer an
   // interrupt message. Without a connection it would wait for one, and so delay a shutdown.
   yield* Deferred.await(settled)
-  const { hasTime, token, ...welcome } = yield* client.Hello(options.hello)
-  if (hasTime === true) yield* Effect.forkScoped(readClocks(client.Time(), options))
+  const { token, ...welcome } = yield* client.Hello(options.hello)
+  yield* Effect.forkScoped(readClocks(client.Time(), options))
   const encode = Schema.encodeEffect(protocol.codecFor(PeerRpc.Deliver.payloadSchema))
   const hearing = new KeepAlive(options, now())
   const deliver = (messages: ReadonlyArray<Uint8Array>) =>

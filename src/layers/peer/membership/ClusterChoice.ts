@@ -26,8 +26,7 @@ import type { MemberState, Refused } from "../connections/PeerRpc.ts"
 
 /** A called server's answer about itself and its cluster. */
 export interface Report {
-  /** `undefined` if the server's version of Titan is too old to report its state. */
-  readonly standing?: MemberState | undefined
+  readonly standing: MemberState
   readonly voters?: ReadonlyArray<NodeId> | undefined
   /** True if the server counts the caller among the members. */
   readonly isMember?: boolean | undefined
@@ -73,7 +72,7 @@ export class ClusterChoice {
     this.list = list
   }
 
-  #judge(peer: NodeId, { isMember, standing, voters = [] }: Report): Answer {
+  #judge({ isMember, standing, voters = [] }: Report): Answer {
     const isSame = isSameSet(voters, this.list.voters)
     switch (standing) {
       case "New":
@@ -82,14 +81,6 @@ export class ClusterChoice {
         return "Waits"
       case "Member":
         return isSame ? "HasBegun" : isMember === true ? "CountsThis" : "IsElsewhere"
-      case undefined: {
-        if (isMember === undefined) return "Waits"
-        if (!isMember) return "IsElsewhere"
-        // The peer is too old to report its standing. If it did not count this server as a member
-        // at first and does now, its cluster has already begun and has added this server.
-        const before = this.#answers.get(peer)
-        return before === "IsElsewhere" || before === "CountsThis" ? "CountsThis" : "Agrees"
-      }
     }
   }
 
@@ -101,7 +92,7 @@ export class ClusterChoice {
 
   /** Records an answer. Returns true if the answer allows this server to take part. */
   record(peer: NodeId, report: Report): boolean {
-    const answer = this.#judge(peer, report)
+    const answer = this.#judge(report)
     this.#remember(peer, answer)
     return answer === "Agrees" || answer === "HasBegun" || answer === "CountsThis"
   }

@@ -11,7 +11,7 @@ import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { OtherCluster } from "../connections/PeerInbox.ts"
 import type { MemberState, Refused, Welcome } from "../connections/PeerRpc.ts"
-import { ClusterChoice, type Verdict } from "./ClusterChoice.ts"
+import { ClusterChoice, type Report, type Verdict } from "./ClusterChoice.ts"
 
 /**
  * Returns the reason why this server must not begin a new cluster, if its program knows one. It may
@@ -84,7 +84,7 @@ export class ClusterDiscovery {
   }
 
   /** Records `peer`'s answer. If this server cannot talk to `peer` yet, returns the reason. */
-  record(peer: NodeId, said: Welcome, url: string | undefined): string | undefined {
+  record(peer: NodeId, said: Welcome & Report, url: string | undefined): string | undefined {
     const choice = this.#choice
     if (choice === undefined || choice.record(peer, said)) return undefined
     const { id } = this.#options
@@ -95,7 +95,7 @@ export class ClusterDiscovery {
       }. Start both with ` +
         "the same list; neither has data that could be lost"
     }
-    if (standing === "Waiting" || (standing === undefined && said.isMember === undefined)) {
+    if (standing === "Waiting") {
       return `${peer} waits to be added to a cluster, so ${id} does not begin another one with it`
     }
     const whose = voters.length === 0 ? "" : ` with the voters ${listed(voters)}`

@@ -37,10 +37,6 @@ const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: Read
  * - both servers take part in a cluster;
  * - one of them does not count the other among its voters;
  * - they have never met (exchanged disk ids), although `peer` has met other servers.
- *
- * A peer of an older version does not report whether it takes part in a cluster (`standing`), and
- * may be about to begin one. So it is checked as if it took part already, unless this server's
- * configuration lists it as a member.
  */
 export const foreignProblem = (
   known: Known,
@@ -53,7 +49,7 @@ export const foreignProblem = (
   const others = validDisks(disks)
   const { configuration } = known.addresses
   const isVoter = configuration.voters.includes(peer) || configuration.outgoing.includes(peer)
-  const mayBeNew = standing === undefined ? known.addresses.isMember(peer) : standing !== "Member" || others.size === 0
+  const mayBeNew = standing !== "Member" || others.size === 0
   const isKnown = known.addresses.isMember(peer)
     ? !isMemberOfOther(known, peer, others)
     : known.disks.haveMet(peer, diskId, others, known.identity.diskId)
@@ -62,10 +58,5 @@ export const foreignProblem = (
   if (known.disks.known.size === 0 && !configuration.voters.includes(known.id)) {
     return `${known.id} ${stillJoining}, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
   }
-  const { clusterId } = known.identity
-  if (standing === "Member") return ClusterMismatch.sameId(peer, voters, { clusterId, id: known.id })
-  return `${peer} is not part of the cluster of ${known.id}, although both have the id ${
-    JSON.stringify(clusterId)
-  }, so neither takes anything from the other. If ${peer} is new, add it: titan member add ${peer} URL, or reconfigure in a program. If two clusters were begun, ` +
-    "decide which one to keep, and start the servers of the other one with empty data directories"
+  return ClusterMismatch.sameId(peer, voters, { clusterId: known.identity.clusterId, id: known.id })
 }

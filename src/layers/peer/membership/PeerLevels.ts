@@ -13,6 +13,10 @@ import type { PeerSupport, Transport } from "../../../services/Transport.ts"
 import { levelMin, levelMinAdvice } from "../../../support/Features.ts"
 import * as PeerRpc from "../connections/PeerRpc.ts"
 
+export const describeTooOld = (peer: NodeId): string =>
+  `${peer} runs a release that doesn't support Titan's feature level ${levelMin}, so it can't be in one ` +
+  `cluster with this release. ${levelMinAdvice}`
+
 export class PeerLevels {
   #supported = 0
   #inForce = 0
@@ -28,20 +32,14 @@ export class PeerLevels {
     this.#inForce = inForce
   }
 
-  /**
-   * The `level` field for a `Hello` or a `Welcome`. It is omitted for level 0, so that the message
-   * looks like one from an earlier version.
-   */
-  get announced(): { readonly level?: number } {
-    return this.#supported === 0 ? {} : { level: this.#supported }
+  /** The highest level that this server supports. */
+  get supported(): number {
+    return this.#supported
   }
 
-  /**
-   * The fields of a `Welcome` that announce the feature levels of this server and of its named
-   * state machines.
-   */
+  /** The fields of a `Welcome` that announce the levels of this server and of its named machines. */
   get welcome(): Pick<PeerRpc.Welcome, "level" | "machines"> {
-    return Object.keys(this.#machines).length === 0 ? this.announced : { ...this.announced, machines: this.#machines }
+    return { level: this.#supported, machines: this.#machines }
   }
 
   isTooLow(level: number | undefined): boolean {
@@ -56,7 +54,7 @@ export class PeerLevels {
 
   /**
    * Returns a refusal for a calling member that supports too low a `level`. The refusal has the
-   * reason `ProtocolVersion`, because earlier versions don't know the reason `Level`.
+   * reason `ProtocolVersion`, which every release knows.
    */
   refusalOf(peer: NodeId, level = 0): PeerRpc.Refused | undefined {
     const message = this.#problem(peer, { level })
@@ -64,10 +62,7 @@ export class PeerLevels {
   }
 
   #problem(peer: NodeId, support: PeerSupport): string | undefined {
-    if (this.#isTooOld(support)) {
-      return `${peer} runs a release that doesn't support Titan's feature level ${levelMin}, so it can't be in one ` +
-        `cluster with this release. ${levelMinAdvice}`
-    }
+    if (this.#isTooOld(support)) return describeTooOld(peer)
     if (!this.isTooLow(support.level)) return undefined
     return `${peer} supports feature level ${support.level}, and the cluster uses level ${this.#inForce}: ` +
       `start ${peer} with the version of the program that the other servers run`

@@ -104,7 +104,7 @@ export class PeerProcesses {
       && !addresses.isGiven(from, url)
     const probe = Effect.suspend(() => {
       const reached = this.#reached.get(from)
-      return reached === undefined || !this.#isOther(hello, reached)
+      return reached === undefined || hello.processId === reached.connection.welcome.processId
         ? Effect.undefined
         : Effect.map(answers(reached), (isAlive) => isAlive ? reached : undefined)
     })
@@ -126,15 +126,5 @@ export class PeerProcesses {
     if (met === undefined) return {}
     const ageMs = monotonicMs(this.#clock) - met.atMs
     return ageMs < copyReportMs ? { copy: { ...met.copy, ageMs } } : {}
-  }
-
-  /**
-   * Returns true if the caller is a different process from the one that this server is connected
-   * to. Earlier versions send no process id, so such a caller counts as a different process only if
-   * it reports a different address.
-   */
-  #isOther({ from, processId, url }: Greeting, { connection: { welcome }, url: at }: Reached): boolean {
-    if (processId === welcome.processId) return false
-    return processId !== undefined || (url !== undefined && !isSame(url, this.#addresses.reportedBy(from) ?? at))
   }
 }

@@ -27,7 +27,7 @@ import { foreignProblem } from "./ForeignPeers.ts"
 import { MemberChanges } from "./MemberChanges.ts"
 import { type Objection, OwnDisk } from "./OwnDisk.ts"
 import { OtherDisk, otherDisk, PeerDisks } from "./PeerDisks.ts"
-import { PeerLevels } from "./PeerLevels.ts"
+import { describeTooOld, PeerLevels } from "./PeerLevels.ts"
 import { PeerProcesses } from "./PeerProcesses.ts"
 import { absenceOf, Removal } from "./Removal.ts"
 
@@ -270,6 +270,7 @@ const greet = (known: Known): PeerRegistry["greet"] =>
   Effect.fnUntraced(function*(hello, diskId) {
     const { addresses, identity, levels } = known
     const { from } = hello
+    if (hello.standing === undefined) return yield* refuse("ProtocolVersion", describeTooOld(from))
     const problem = foreignProblem(known, findMemberState(known), from, diskId, hello)
     // Refuse before the peer's disk is remembered. Otherwise its next call would come from a known
     // disk, and would pass this check.
@@ -299,16 +300,17 @@ const greet = (known: Known): PeerRegistry["greet"] =>
 
 const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
   Effect.fnUntraced(function*(peer, welcome) {
-    const { diskId = "" } = welcome
+    const { diskId = "", joinsFragments, standing } = welcome
+    if (standing === undefined || joinsFragments !== true) return yield* refuse("Level", describeTooOld(peer))
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${peer} did not say which disk it has`)
     const foreign = foreignProblem(known, findMemberState(known), peer, diskId, welcome, welcome.voters)
     if (foreign !== undefined) return yield* refuse("ClusterId", foreign)
     yield* remember(known, peer, diskId, "CalledDisk", reportIn(welcome))
-    if (welcome.standing === "Member") known.ownDisk.accepted()
+    if (standing === "Member") known.ownDisk.accepted()
     yield* known.removal.record(peer, welcome.absentAt)
     const tooLow = known.levels.problemWith(peer, welcome.level, welcome.machines ?? {})
     if (tooLow !== undefined) return yield* tooLow
-    const problem = known.discovery.record(peer, welcome, known.addresses.own())
+    const problem = known.discovery.record(peer, { ...welcome, standing }, known.addresses.own())
     yield* onCalled(known, peer, problem === undefined)
     if (problem !== undefined) return yield* refuse("NotAdded", problem)
   })
@@ -369,7 +371,7 @@ const helloTo = (known: Known): PeerRegistry["helloTo"] => (to) => {
     ...ownReport(known),
     ...leadership(known),
     standing: findMemberState(known),
-    ...levels.announced
+    level: levels.supported
   }
 }
 

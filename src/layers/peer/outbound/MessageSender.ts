@@ -28,13 +28,11 @@ import * as OversizedEntries from "../legacy/OversizedEntries.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { SendWindow } from "../messages/SendWindow.ts"
 import { roundTripMsMax } from "../PeerLimits.ts"
-import { annotations, logNews, type TransportState } from "../TransportState.ts"
+import { annotations, type TransportState } from "../TransportState.ts"
 
 const slowLink =
   "the round trip to a peer is too long for the election timeout: elections fail, or leaders change for no reason; "
   + "set --election-timeout-ms (electionTimeoutMsMin and electionTimeoutMsMax) to ten times the round trip on all servers"
-
-const tooOld = "an entry is too large for the version of a peer; upgrade that server"
 
 /** Warns if the round trip leaves too little time for elections. */
 const warnOfSlowLink = (state: TransportState, outbox: Outbox.Outbox): Effect.Effect<void> => {
@@ -55,7 +53,7 @@ export const sendAll = Effect.fnUntraced(
     outbox: Outbox.Outbox,
     connection: PeerConnection.PeerConnection
   ) {
-    const { broken, deliver, welcome } = connection
+    const { broken, deliver } = connection
     const notify = Eager.of(connection, "notify")
     const clock = yield* Clock.Clock
     const window = new SendWindow(state.limits)
@@ -87,12 +85,10 @@ export const sendAll = Effect.fnUntraced(
     /** The remaining frames of the oversized message at the front of the outbox. */
     let frames: Array<ReadonlyArray<Uint8Array>> = []
     const sendNextFrame = (message: AppendEntries): Effect.Effect<unknown, unknown> => {
-      if (frames.length === 0) frames = OversizedEntries.framesOf(message, welcome)
-      const frame = frames.shift()
+      if (frames.length === 0) frames = OversizedEntries.framesOf(message)
+      const frame = frames.shift() ?? []
       if (frames.length === 0) outbox.waiting.shift()
-      return frame === undefined
-        ? logNews(state, outbox, Effect.logWarning, tooOld, `entry ${message.prev.index + 1}`)
-        : send(frame, frames.length === 0 ? 1 : 0, countBytes(frame))
+      return send(frame, frames.length === 0 ? 1 : 0, countBytes(frame))
     }
     // `Outbox.put` wakes this loop synchronously. So a message can be written while the node's call
     // of `send` is still running, without waiting for another fiber.

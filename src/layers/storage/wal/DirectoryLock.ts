@@ -12,9 +12,6 @@
  *   local to each client, but sends an flock on a file to the server, as a byte-range lock. That
  *   requires a writable descriptor. The file is empty and stays when the process ends.
  *
- * Earlier versions of Titan take only the first two locks. Such a version is therefore locked out
- * only if it runs on the same machine.
- *
  * Node has no API for flock. So this module passes its descriptor to the program `flock(1)`, and
  * the lock stays with the descriptor after that program has ended. If that program is missing, as
  * in distroless images, the socket is the only lock.
@@ -75,10 +72,7 @@ const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 /** The sockets of this thread whose servers have begun to stop. */
 const stopping = shared[Symbol.for("titan-raft/stoppingDirectories")] ??= new Set()
 
-/**
- * A stopping server appends this text to the pid that it sends on its lock socket. Earlier versions
- * of Titan don't know the mark, and just print it with the pid.
- */
+/** A stopping server appends this text to the pid that it sends on its lock socket. */
 const stoppingMark = " (stopping)"
 
 interface Holder {

@@ -92,14 +92,6 @@ export const check = (machine: Machine, entries: ReadonlyArray<Entry>): Effect.E
 }
 
 /**
- * While a cluster starts, its members may not have connected yet. For this long, a command that
- * needs their support is answered with "try again" instead of a refusal.
- */
-const absenceMsMax = 3000
-
-type Refusal = Uint8Array | "Soon" | undefined
-
-/**
  * Tells the transport the level in force, and raises the level when all members support a higher
  * one.
  */
@@ -173,21 +165,13 @@ export class FeatureLevels {
   }
 
   /** Returns the members that keep the level from rising to `needed`. */
-  obstacleTo(state: LeaderState, needed: number, announced = this.announced): Obstacle | undefined {
+  obstacleTo(state: LeaderState, needed: number): Obstacle | undefined {
     return findObstacle(this.#transport, {
       members: state.role.progress.keys(),
-      announced,
+      announced: this.announced,
       supports: (level = 0) => level >= needed,
       holders: this.hold.holders(state)
     })
-  }
-
-  /**
-   * Like `obstacleTo`, but for Titan's own feature level. The two differ only if a user's machine
-   * runs alone, without the store: the log then counts the machine's level and Titan's separately.
-   */
-  obstacleToTitanLevel(state: LeaderState, needed: number): Obstacle | undefined {
-    return this.obstacleTo(state, needed, this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan)
   }
 
   /**
@@ -215,28 +199,6 @@ export class FeatureLevels {
   }
 
   /**
-   * Returns a function that turns a refusal into "Soon", so that the client tries again, while some
-   * member has not announced its level. Otherwise the first commands of a new cluster would fail
-   * only because a member is still connecting. Once `absenceMsMax` has passed since the first
-   * refusal, the function leaves refusals unchanged.
-   */
-  patience(now: () => number): (state: LeaderState, refusal: Refusal) => Refusal {
-    let untilMs: number | undefined
-    return (state, refusal) => {
-      if (refusal === undefined) return undefined
-      const { announced } = this
-      untilMs ??= now() + absenceMsMax
-      return now() < untilMs && [...state.role.progress.keys()].some((id) => !announced.has(id)) ? "Soon" : refusal
-    }
-  }
-
-  /** Like `refusalOfLevel`, but `needed` is a level of Titan itself, not of a user's machine. */
-  refusalOfTitanLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
-    if (this.#titanSupported === 0) return this.refusalOfLevel(state, needed)
-    return this.#refusal(state, needed, this.titanLevel(state), () => this.#announcedOfTitan)
-  }
-
-  /**
    * Refuses a command that some members don't support yet. Returns `undefined` if the command can
    * be appended, "Soon" if the level is about to rise, and otherwise the reply that names those
    * members.
@@ -249,20 +211,13 @@ export class FeatureLevels {
 
   /** Like `refusalOf`, but takes the needed level instead of a command. */
   refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
-    const refusal = this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
-    if (refusal === "Soon") this.#demanded = Math.max(this.#demanded, needed)
-    return refusal
-  }
-
-  #refusal(
-    state: NodeState,
-    needed: number,
-    inForce: number,
-    supported: () => ReadonlyMap<NodeId, number>
-  ): Uint8Array | "Soon" | undefined {
+    const inForce = Levels.latest(state.levels)
     if (needed <= inForce || !isLeader(state)) return undefined
-    const obstacle = this.obstacleTo(state, needed, supported())
-    if (obstacle === undefined) return "Soon"
+    const obstacle = this.obstacleTo(state, needed)
+    if (obstacle === undefined) {
+      this.#demanded = Math.max(this.#demanded, needed)
+      return "Soon"
+    }
     const message =
       `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
       `support a higher one: ${obstacle.advice}`

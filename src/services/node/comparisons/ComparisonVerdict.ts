@@ -57,16 +57,10 @@ export const Report = Schema.Struct({
    * states differ only in the order of their collections.
    */
   mayReplace: Schema.Boolean,
-  /**
-   * The server's versions of Effect and Node. This field is missing if the server, or the leader
-   * that has forwarded its report, runs Titan 0.5.0.
-   */
-  runtime: Schema.optionalKey(Schema.String),
-  /**
-   * Tells how long the server has run its program. This field is missing if the server, or the
-   * leader that has forwarded its report, runs Titan 0.6.0.
-   */
-  seniority: Schema.optionalKey(Seniority)
+  /** The server's versions of Effect and Node. */
+  runtime: Schema.String,
+  /** Tells how long the server has run its program. */
+  seniority: Seniority
 })
 export type Report = typeof Report.Type
 

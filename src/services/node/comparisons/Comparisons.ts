@@ -247,10 +247,10 @@ export class Comparisons implements NodePart {
     const diverged = (this.#parts.verdict.result?.diverged ?? []).filter(({ machine }) =>
       hashed.hashes.length === 0 || machines.has(machine)
     )
-    const report: Report = { ...hashed, id: state.id, diverged, mayReplace }
+    const { seniority } = this.#trial
+    const report: Report = { ...hashed, id: state.id, diverged, mayReplace, runtime: Runtime.current(), seniority }
     this.#phase = { _tag: "Reported", round, report, judged: 0 }
-    const about = { runtime: Runtime.current(), seniority: this.#trial.seniority }
-    this.#send(leaderId, { _tag: "Hashed", round, report: { ...report, ...about } })
+    this.#send(leaderId, { _tag: "Hashed", round, report })
   }
 
   /**
@@ -269,12 +269,12 @@ export class Comparisons implements NodePart {
     const reported = lastReported(this.#phase)
     if (reported === undefined || order(round, reported.round) !== 0 || reports.length <= reported.judged) return
     const isOwn = (report: Report): boolean =>
-      Equal.equals(Struct.omit(report, ["runtime", "seniority"]), reported.report)
+      Equal.equals(Struct.omit(report, ["seniority"]), Struct.omit(reported.report, ["seniority"]))
     // Judge only if the reports include this process's hashes. The round may have ended without
     // this server, or with a report from before its restart.
     if (reported.report.hashes.length === 0 || !reports.some(isOwn)) return
     reported.judged = reports.length
-    const hasTrial = reports.some(({ seniority }) => seniority?.isOnTrial)
+    const hasTrial = reports.some(({ seniority }) => seniority.isOnTrial)
     this.#schedule.onEnded(reports.map(({ costMs }) => costMs), hasTrial)
     const { index, term } = round
     const results = judge(state.configuration.latest, index, reports)

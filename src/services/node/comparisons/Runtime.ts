@@ -14,9 +14,12 @@ export const mayBeCause = "Another version of Effect or Node may decode the same
  * Returns a sentence that names each server's versions as a possible cause of a difference, or
  * `undefined` if all have the same.
  */
-export const describeMixed = (ownId: string, given: ReadonlyArray<Report>): string | undefined => {
+export const describeMixed = (
+  ownId: string,
+  given: ReadonlyArray<Pick<Report, "id" | "runtime">>
+): string | undefined => {
   const reports = given.map(({ id, runtime }) => ({ id, runtime: id === ownId ? current() : runtime }))
   if (new Set(reports.map(({ runtime }) => runtime)).size <= 1) return undefined
-  const all = reports.map(({ id, runtime = "unknown versions" }) => `${id} has ${runtime}`)
+  const all = reports.map(({ id, runtime }) => `${id} has ${runtime}`)
   return `${mayBeCause}: ${all.toSorted().join(", ")}`
 }

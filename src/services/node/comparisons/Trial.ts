@@ -36,8 +36,8 @@ const trialMs = 600_000
  */
 const togetherMs = 1000
 
-const isSenior = (a: Seniority | undefined, b: Seniority | undefined): boolean =>
-  a?.agreedMs !== undefined && b !== undefined && a.agreedMs > (b.agreedMs ?? -Infinity) + togetherMs
+const isSenior = (a: Seniority, b: Seniority): boolean =>
+  a.agreedMs !== undefined && a.agreedMs > (b.agreedMs ?? -Infinity) + togetherMs
 
 interface Parts {
   readonly now: () => number

@@ -4,12 +4,10 @@
  * next batch, so a new consumer misses none of the events that this leader's commands emit.
  */
 import type { LeaderState } from "../../../domain/NodeState.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { eventsName } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as ConsumerEntries from "../../machine/encoding/ConsumerEntries.ts"
 import type { LocalConsumer } from "../../machine/interface/LocalConsumers.ts"
 import type { Delivery, Hosted } from "../../machine/interface/NodeHooks.ts"
-import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { findObstacle } from "../cluster/MemberSupport.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source } from "./OwnEntries.ts"
@@ -17,7 +15,6 @@ import type { OwnEntry, Source } from "./OwnEntries.ts"
 interface Parts extends Pick<NodeBase, "transport"> {
   readonly hosted: Hosted
   readonly delivery: Delivery
-  readonly levels: FeatureLevels
   /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
@@ -38,39 +35,26 @@ export class ConsumerOpenings implements Source {
    *
    * Waiting has a price too: a consumer that starts "now" never gets the events that are emitted
    * while it waits. So unlike other new kinds of entries, the opening doesn't wait for members with
-   * the option `holdUpgrades`. Nor does it wait for a member that is down, if the cluster's feature
-   * level lets that member find out later that it lacks events (`Progress.since`).
+   * the option `holdUpgrades`. Nor does it wait for a member that is down, because that member
+   * finds out later that it lacks events (`Progress.since`).
    */
   #findLackOfEvents(state: LeaderState): string | undefined {
-    const { hosted: { machine: { nodeHooks }, name }, levels, transport } = this.#parts
+    const { hosted: { machine: { nodeHooks }, name }, transport } = this.#parts
     const running = nodeHooks?.versions?.running() ?? 1
     const own = nodeHooks?.versionSchemas?.all.find(({ version }) => version === running)
     if (own?.schemas.event === undefined) return `version ${running} of its machine has no events: finish the switch`
-    const mayBeDown = levels.titanLevel(state) >= firstLevel.eventPositions
     const obstacle = findObstacle(transport, {
       members: state.role.progress.keys(),
       announced: transport.supportedMachines(),
-      supports: (machines, id) => id === state.id || (machines ? eventsName(name, running) in machines : mayBeDown),
+      supports: (machines, id) => id === state.id || machines === undefined || eventsName(name, running) in machines,
       holders: []
     })
     return obstacle && `not every member has the machine's events: ${obstacle.advice}`
   }
 
-  /**
-   * Returns the reason why no consumer can begin, for the status. Returns `undefined` if all
-   * members support the needed feature level, even if the leader has yet to raise it.
-   */
-  #findReason(state: LeaderState, hasLevel: boolean): string | undefined {
-    const { hosted, levels } = this.#parts
-    if (hasLevel) return hosted.isOpen() ? this.#findLackOfEvents(state) : "not every member has its machine yet"
-    const obstacle = levels.obstacleToTitanLevel(state, firstLevel.consumers)
-    return obstacle && `it needs feature level ${firstLevel.consumers}: ${obstacle.advice}`
-  }
-
   #entriesOf(state: LeaderState, unknown: ReadonlyArray<LocalConsumer>): ReadonlyArray<OwnEntry> {
-    const { delivery, hosted, isFrozen, levels } = this.#parts
-    const hasLevel = levels.titanLevel(state) >= firstLevel.consumers
-    const reason = this.#findReason(state, hasLevel)
+    const { delivery, hosted, isFrozen } = this.#parts
+    const reason = hosted.isOpen() ? this.#findLackOfEvents(state) : "not every member has its machine yet"
     return unknown.flatMap((consumer) => {
       const { name, version, wasDropped } = consumer
       // The consumer's unhandled events have blocked a switch of versions, and the operator has
@@ -83,7 +67,7 @@ export class ConsumerOpenings implements Source {
       // that to mean the position of the drop.
       const start = wasDropped ? "oldest" : consumer.start
       const bytes = hosted.addressed(ConsumerEntries.encode({ _tag: "Open", name, start }))
-      const isDue = hasLevel && consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()
+      const isDue = consumer.waitsBecause === undefined && !isFrozen(bytes) && !hosted.isUndeclared()
       return isDue ? [{ bytes }] : []
     })
   }

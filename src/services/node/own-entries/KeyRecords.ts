@@ -10,19 +10,19 @@
  */
 import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { keysName } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as KeyEntries from "../../machine/encoding/KeyEntries.ts"
+import { voided } from "../../machine/encoding/TimeEntries.ts"
 import type { Delivery, Hosted } from "../../machine/interface/NodeHooks.ts"
-import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { findObstacle } from "../cluster/MemberSupport.ts"
+import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source } from "./OwnEntries.ts"
 
 interface Parts extends Pick<NodeBase, "transport"> {
   readonly hosted: Hosted
   readonly delivery: Delivery
-  readonly levels: FeatureLevels
+  readonly hold: UpgradeHold
   /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
@@ -90,15 +90,21 @@ export class KeyRecords implements Source {
   }
 
   #isPossible(state: LeaderState, { announced, bytes }: Own): boolean {
-    const { isFrozen, levels, transport } = this.#parts
-    if (levels.titanLevel(state) < firstLevel.keyRecords || isFrozen(bytes)) return false
+    const { hold, isFrozen, transport } = this.#parts
+    if (isFrozen(bytes)) return false
     const obstacle = findObstacle(transport, {
       members: state.role.progress.keys(),
       announced: transport.supportedMachines(),
       supports: (machines = {}, id) => id === state.id || announced in machines,
-      holders: levels.hold.holders(state)
+      holders: hold.holders(state)
     })
     return obstacle === undefined
+  }
+
+  voided(bytes: Uint8Array): Uint8Array {
+    const { hosted } = this.#parts
+    const command = hosted.commandIn(bytes)
+    return command !== undefined && KeyEntries.isKeyed(command) ? hosted.addressed(voided) : bytes
   }
 
   needsBatch(state: LeaderState): boolean {

@@ -2,16 +2,14 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proposal } from "../../../domain/Event.ts"
-import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
-import { firstLevel } from "../../../support/Features.ts"
+import type { NodeState } from "../../../domain/NodeState.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import * as Timer from "../../time/Timer.ts"
-import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { NodeBase } from "../NodePart.ts"
-import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
+import type { OwnEntry, Source } from "./OwnEntries.ts"
 
 /**
  * The shortest time between two entries that fire timers. It limits the cost of a timer that keeps
@@ -34,7 +32,6 @@ const sleepMsMax = 86_400_000
 const rateWhileAhead = 0.95
 
 interface Parts extends Pick<NodeBase, "clock" | "machine" | "now"> {
-  readonly levels: FeatureLevels
   /**
    * Returns false if the time entry that fires due timers must wait, because memory is full or a
    * switch of versions is under way. `due` returns the commands of some of these timers.
@@ -104,7 +101,6 @@ export class MachineClocks implements Source {
   readonly #parts: Parts
   readonly #times: ReadonlyArray<LeaderTime>
   #pausedUntilMs = -Infinity
-  readonly #patiently: ReturnType<FeatureLevels["patience"]>
   readonly #timer: Timer.Timer
   #onDue: (() => void) | undefined
 
@@ -112,7 +108,6 @@ export class MachineClocks implements Source {
     const clock = given.machine.nodeHooks?.timeSource ?? given.clock
     const parts: Parts = { ...given, clock, now: () => monotonicMs(clock) }
     this.#parts = parts
-    this.#patiently = parts.levels.patience(parts.now)
     this.#times = hostedBy(parts.machine).all.flatMap((one) =>
       (one.machine.nodeHooks?.clocks ?? []).map((own) => new LeaderTime(one, own, parts))
     )
@@ -141,18 +136,10 @@ export class MachineClocks implements Source {
    * Returns a time entry for each machine that has due timers, or a command in this batch that
    * needs the time.
    */
-  entriesDue(
-    state: NodeState,
-    commands: ReadonlyArray<Proposal>,
-    hasAsked: boolean
-  ): ReadonlyArray<OwnEntry> | "TooEarly" {
+  entriesDue(_: NodeState, commands: ReadonlyArray<Proposal>, hasAsked: boolean): ReadonlyArray<OwnEntry> {
     const entries: Array<OwnEntry> = []
     for (const time of this.#times) {
       const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
-      // The cluster lacks the feature level for time entries. `tooNew` normally refuses such
-      // commands, but these commands have bypassed it, because they arrived just before this server
-      // began to lead.
-      if (hasCommands && this.#parts.levels.titanLevel(state) < firstLevel.ownMachines) return "TooEarly"
       if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
     }
     return entries
@@ -160,14 +147,6 @@ export class MachineClocks implements Source {
 
   onAppended(_: NodeState, hasAsked: boolean): void {
     if (hasAsked) this.#pausedUntilMs = this.#parts.now() + firingPauseMs
-  }
-
-  /** Refuses a command that needs the time while the cluster lacks the level for time entries. */
-  tooNew(state: LeaderState, command: Uint8Array): TooNew {
-    if (this.#times.length === 0) return undefined
-    const refusal = this.#parts.levels.refusalOfTitanLevel(state, firstLevel.ownMachines)
-    if (refusal === undefined || !this.#times.some((time) => time.isFor(command))) return undefined
-    return this.#patiently(state, refusal)
   }
 
   voided(command: Uint8Array): Uint8Array {

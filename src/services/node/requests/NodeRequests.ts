@@ -195,15 +195,6 @@ export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "
 }
 
 /**
- * The name of `NodeRequests` in Titan 0.1.0.
- *
- * @deprecated Use `NodeRequests`.
- * @category models
- * @since 0.1.0
- */
-export type Entrance = NodeRequests
-
-/**
  * The parts of a node that its request methods use. A request waits in `NodeBase.requests` until
  * the apply loop, the core or its deadline ends it.
  */

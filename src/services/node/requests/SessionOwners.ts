@@ -17,8 +17,7 @@ import { isLeader, knownLeader } from "../../../domain/NodeState.ts"
 import { logTimeMs } from "../../../domain/Proposing.ts"
 import { sequenceMax } from "../../../domain/Session.ts"
 import { firstLevel } from "../../../support/Features.ts"
-import { Forbidden, NotLeader, Overloaded } from "../../errors/RaftErrors.ts"
-import { untilLevelPart } from "../../errors/Refusal.ts"
+import { NotLeader, Overloaded } from "../../errors/RaftErrors.ts"
 import { needsEverything } from "../../machine/interface/Rights.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { isSettled } from "../cluster/Leadership.ts"
@@ -31,7 +30,7 @@ import * as TimelineRequests from "./TimelineRequests.ts"
 interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "pacedWrites"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
-  readonly levels: Pick<FeatureLevels, "obstacleTo">
+  readonly levels: Pick<FeatureLevels, "minimum">
   readonly timelines: Timelines
 }
 
@@ -84,18 +83,12 @@ const proposals = (parts: Parts, name: string): Omit<OwnedRequests, "openSession
 })
 
 /**
- * Returns the error for opening an owned session while some members keep the cluster from reaching
- * the feature level that owned sessions need. Returns `undefined` if the level is about to rise,
- * because the core then refuses the session, and the client tries again.
+ * Returns true if the cluster's machine has no sessions with owners. Only the store has the feature
+ * level for them, so a user's machine that runs alone serves no limited token.
  */
-const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
+const lacksOwners = ({ levels, turns }: Parts): boolean => {
   const state = turns.state()
-  if (!isLeader(state) || Levels.latest(state.levels) >= firstLevel.sessionOwners) return undefined
-  const obstacle = levels.obstacleTo(state, firstLevel.sessionOwners)
-  if (obstacle === undefined) return undefined
-  if (obstacle.lacking.includes(state.id)) return needsEverything("write")
-  const part = `${untilLevelPart} ${firstLevel.sessionOwners}: ${obstacle.advice}`
-  return new Forbidden({ needed: "write", part })
+  return isLeader(state) && levels.minimum.isApplied(state) && Levels.latest(state.levels) < firstLevel.sessionOwners
 }
 
 /** Returns a function that opens a session, unless its owner has too many active ones. */
@@ -141,12 +134,10 @@ export const make = (parts: Parts): (name: string) => OwnedRequests => {
     return {
       proposeInSession: held.proposeInSession,
       proposeAll: held.proposeAll,
-      // Check the feature level only after the request has failed, and not before it. The request
-      // may wait for missing members, and these may connect during that wait.
       openSession: Effect.catchTag(
         held.openSession,
         "Overloaded",
-        (error) => Effect.fail(refusalOfLevel(parts) ?? error)
+        (error) => Effect.fail(lacksOwners(parts) ? needsEverything("write") : error)
       )
     }
   }

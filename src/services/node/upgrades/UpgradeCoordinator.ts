@@ -8,7 +8,6 @@ import { type Proposal, type RequestId, ticked } from "../../../domain/Event.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, listPeers, mustMove, type NodeState } from "../../../domain/NodeState.ts"
-import { firstLevel } from "../../../support/Features.ts"
 import { warnOfUnshared } from "../../machine/compatibility/FirstStates.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
 import { announcedName, type Versioned } from "../../machine/interface/UpgradeTargets.ts"
@@ -105,7 +104,7 @@ export class UpgradeCoordinator implements Source {
 
   #canRun(state: NodeState, version: number): boolean {
     return isSettled(state) && !mustMove(state) && this.machine.isOpen()
-      && this.#parts.levels.titanLevel(state) >= firstLevel.machineVersions
+      && this.#parts.levels.minimum.isApplied(state)
       && this.#lacking(state, version).length === 0
   }
 

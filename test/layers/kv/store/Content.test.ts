@@ -153,18 +153,6 @@ describe("a snapshot", () => {
       assert.isTrue((yield* contentOf(yield* restoredFrom(bytes))).equals(bytes))
     }))
 
-  it.effect("has the format that Content.ts documents", () =>
-    Effect.gen(function*() {
-      const store = TextStore.make()
-      store.apply(put("b", Uint8Array.of(9)), { index: 3, term: 1 })
-      store.apply(put("é", Uint8Array.of()), { index: 4, term: 1 })
-      store.apply(put("b", Uint8Array.of(7, 255)), { index: 2 ** 40 + 1, term: 1 })
-      const header = ["746b76", "01", "010000000001", "000000000002"]
-      const b = ["0001", "62", "0000000e", "07ff", "010000000001", "000000000002"]
-      const eAcute = ["0002", "c3a9", "0000000c", "", "000000000004", "000000000001"]
-      assert.strictEqual((yield* contentOf(store)).toString("hex"), [...header, ...b, ...eAcute].join(""))
-    }))
-
   it.effect("comes in pieces of at most 64 KiB, each with its own memory", () =>
     Effect.gen(function*() {
       const store = filled(1000)
@@ -178,6 +166,23 @@ describe("a snapshot", () => {
 })
 
 describe("restoring", () => {
+  it.effect("reads format 1, whose keys are in the order of UTF-16", () =>
+    Effect.gen(function*() {
+      // Titan 0.7.0 wrote these bytes at feature level 0.
+      const header = ["746b76", "01", "010000000001", "000000000003"]
+      const b = ["0001", "62", "0000000e", "07ff", "010000000001", "000000000002"]
+      const emoji = ["0004", "f09f9880", "0000000c", "", "000000000004", "000000000001"]
+      const last = ["0003", "efbfbf", "0000000c", "", "000000000005", "000000000001"]
+      const bytes = Buffer.from([...header, ...b, ...emoji, ...last].join(""), "hex")
+      const store = TextStore.make()
+      store.apply(put("b", Uint8Array.of(9)), { index: 3, term: 1 })
+      store.apply(put("😀", Uint8Array.of()), { index: 4, term: 1 })
+      store.apply(put("\uffff", Uint8Array.of()), { index: 5, term: 1 })
+      store.apply(put("b", Uint8Array.of(7, 255)), { index: 2 ** 40 + 1, term: 1 })
+      deepStrictEqual(told(yield* restoredFrom(bytes, 1)), told(store))
+      assert.deepStrictEqual(yield* contentOf(yield* restoredFrom(bytes)), yield* contentOf(store))
+    }))
+
   it.effect("an empty store's snapshot gives an empty store", () =>
     Effect.gen(function*() {
       const store = yield* restoredFrom(yield* contentOf(TextStore.make()))
@@ -227,7 +232,7 @@ describe("restoring", () => {
       for (let length = 0; length < bytes.length; length++) {
         assert.match(
           yield* problemOf(bytes.subarray(0, length)),
-          length < 16 ? /ends after \d+ bytes, within its header/ : /ends after record \d of 3/
+          length < 43 ? /ends after \d+ bytes, within its header/ : /ends after record \d of 3/
         )
       }
     }))
@@ -241,7 +246,7 @@ describe("restoring", () => {
       assert.match(yield* problemOf(Buffer.from("few")), /another state machine wrote it/)
       assert.match(yield* problemOf(Buffer.concat([bytes, Buffer.alloc(2)])), /2 bytes follow its last record/)
       // Changes a digit of the first key, so that the key sorts after the second one.
-      assert.match(yield* problemOf(changed(16 + 2 + 9, 0x37)), /its record 2 is out of order/)
+      assert.match(yield* problemOf(changed(43 + 2 + 9, 0x37)), /its record 2 is out of order/)
     }))
 })
 

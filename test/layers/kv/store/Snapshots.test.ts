@@ -7,27 +7,13 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { all, bytes, get, itemsOf, make, one, put, remove } from "./coordinated.ts"
+import { all, get, itemsOf, make, one, put, remove } from "./coordinated.ts"
 import { changesOf } from "./storedText.ts"
 
 type Server = ReturnType<typeof make>
 
 const contentOf = ({ machine }: Server) =>
   Effect.map(Effect.flatMap(machine.snapshot, Stream.runCollect), (pieces) => Buffer.concat(pieces))
-
-describe("a snapshot at level 0", () => {
-  it.effect("has the format and the order of Titan 0.1.0, whose servers may receive it", () =>
-    Effect.gen(function*() {
-      const server = make({ level: 0 })
-      for (const key of ["\uffff", "😀", "z"]) yield* server.old.propose({ _tag: "Put", key, value: bytes("") })
-      const content = yield* contentOf(server)
-      assert.strictEqual(content[3], 1)
-      // UTF-16 begins the emoji with 0xD83D, and UTF-8 with 0xF0.
-      const positions = ["z", "😀", "\uffff"].map((key) => content.indexOf(key))
-      assert.deepStrictEqual(positions, positions.toSorted((a, b) => a - b))
-      assert.notInclude(positions, -1)
-    }))
-})
 
 describe("a snapshot at level 1", () => {
   const filled = Effect.fnUntraced(function*() {
@@ -41,19 +27,21 @@ describe("a snapshot at level 1", () => {
     return server
   })
 
-  it.effect("has the format that Content.ts documents", () =>
+  it.effect("has the format that Content.ts documents, and format 2 gives the same state", () =>
     Effect.gen(function*() {
       const u48 = (value: number) => value.toString(16).padStart(12, "0")
-      const header = ["746b7602", u48(5), u48(1), "01", u48(2), u48(1), u48(3)]
+      const header = [u48(5), u48(1), "01", u48(2), u48(1), u48(3)]
       const lease = ["01000000000005", u48(256), u48(1)]
       const a = ["0001", "61", "00000008", "7a", u48(5), "00"]
       const first = ["0001", "62", "0000000f", "78", "01000000000005", u48(2), "04"]
       const second = ["0001", "62", "00000014", "79", u48(2), u48(2), u48(3), "03"]
       const changes = [u48(3), "00", ...first, u48(4), "01", ...second, u48(5), "00", "0001", "61", "00000000"]
-      assert.strictEqual(
-        (yield* contentOf(yield* filled())).toString("hex"),
-        [...header, ...lease, ...a, ...changes].join("")
-      )
+      const body = [...lease, ...a, ...changes]
+      const content = yield* contentOf(yield* filled())
+      assert.strictEqual(content.toString("hex"), ["746b7604", ...header, u48(0), "0000", ...body].join(""))
+      const restored = make()
+      yield* restored.machine.restore(Stream.succeed(Buffer.from(["746b7602", ...header, ...body].join(""), "hex")))
+      assert.deepStrictEqual(yield* contentOf(restored), content)
     }))
 
   it.effect("restores the history, with the values before and after each change", () =>
@@ -112,7 +100,6 @@ describe("the deletions of the compacted revision", () => {
       const first = yield* compacted(2)
       const content = yield* contentOf(first)
       const second = yield* restored(content)
-      assert.strictEqual(content[3], 3)
       assert.deepStrictEqual([yield* deletionsOf(first), yield* deletionsOf(second)], [["a", "b"], undefined])
       for (const { machine } of [first, second]) machine.levels?.onLevel?.(3, 5)
       assert.deepStrictEqual(yield* contentOf(first), yield* contentOf(second))

@@ -66,16 +66,18 @@ describe("a timeline", () => {
       }
     }))
 
-  it.effect("is part of a snapshot from level 2 on, in the format that Content.ts documents", () =>
+  it.effect("is part of a snapshot, in the formats that Content.ts documents", () =>
     Effect.gen(function*() {
       const server = make({ level: 2 })
       const u48 = (value: number) => value.toString(16).padStart(12, "0")
-      const head = (level: number) => `746b760${level + 1}${u48(0)}${u48(0)}0${level}${u48(0)}${u48(0)}${u48(0)}`
-      assert.strictEqual((yield* contentOf(make({ level: 1 }))).toString("hex"), head(1))
-      assert.strictEqual((yield* contentOf(server)).toString("hex"), `${head(2)}0000`)
+      const head = `${u48(0)}${u48(0)}02${u48(0)}${u48(0)}${u48(0)}`
+      assert.strictEqual((yield* contentOf(server)).toString("hex"), `746b7604${head}${u48(0)}0000`)
       yield* begin(server, a, "ü")
-      const timeline = [u48(1), u48(0), u48(7), Buffer.from(a).toString("hex"), "c3bc"]
-      assert.strictEqual((yield* contentOf(server)).toString("hex"), [head(2), "0024", ...timeline].join(""))
+      const timeline = ["0024", u48(1), u48(0), u48(7), Buffer.from(a).toString("hex"), "c3bc"].join("")
+      assert.strictEqual((yield* contentOf(server)).toString("hex"), `746b7604${head}${u48(0)}${timeline}`)
+      const fromFormat3 = make()
+      yield* fromFormat3.machine.restore(Stream.succeed(Buffer.from(`746b7603${head}${timeline}`, "hex")))
+      assert.deepStrictEqual(fromFormat3.local.timeline(), server.local.timeline())
       assert.deepStrictEqual((yield* restored(server, 2)).local.timeline(), server.local.timeline())
     }))
 

@@ -94,15 +94,6 @@ describe("an existing cluster", () => {
     assert.strictEqual(verdict(five, { n1: newWith(...five), n3: newWith(...five), n4: waiting }), "Asking")
   })
 
-  it("is recognized by the answer of an older program, which only says whether this server is a member", () => {
-    assert.strictEqual(verdict(three, { n1: { isMember: false }, n3: agrees }), "Waits")
-    assert.strictEqual(verdict(three, { n1: { isMember: true }, n3: agrees }), "Begins")
-    const choice = new ClusterChoice("n2", ofVoters(three))
-    choice.record("n1", { isMember: false })
-    choice.record("n1", { isMember: true })
-    assert.strictEqual(choice.verdict, "Joins")
-  })
-
   it("with another id makes a new server wait; a new server with another id only does not agree", () => {
     const verdictAfter = (standing: "Member" | "New" | undefined) => {
       const choice = new ClusterChoice("n2", ofVoters(three))

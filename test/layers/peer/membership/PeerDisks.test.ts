@@ -116,7 +116,7 @@ for (const [kind, layer] of layers) {
             isCertified: false,
             isStranger: () => false,
             isRefusedBy: () => false,
-            greet: () => Effect.succeed({ diskId }),
+            greet: () => Effect.succeed({ diskId, standing: "Member" }),
             beforeHearing: () => undefined,
             deliver: () => void Queue.offerUnsafe(delivered, diskId),
             diskRefused: Effect.never

@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
+import * as Struct from "effect/Struct"
 import * as Net from "node:net"
 import { ofVoters } from "../../../../src/domain/Configuration.ts"
 import * as PeerRpc from "../../../../src/layers/peer/connections/PeerRpc.ts"
@@ -88,12 +89,12 @@ for (const [kind, layer] of layers) {
         }))
     }
 
-    it.live("a copy of an earlier version, without a process id, is refused", () =>
+    it.live("a caller of the first release, which reports no standing, is told how to upgrade", () =>
       Effect.gen(function*() {
         const { n1 } = yield* connected
         const client = yield* rawClient(n1.url, PeerRpc.PeerRpcs)
-        const earlier = { ...hello, from: "n2", to: "n1", diskId: disk("2"), url: "http://127.0.0.1:1" }
-        assert.include(yield* refusal(client.Hello(earlier)), { reason: "CallerDisk", isCopy: true })
+        const earlier = { ...Struct.omit(hello, ["standing"]), to: "n1" }
+        assert.include((yield* refusal(client.Hello(earlier))).message, "stop all servers, and start the new release")
       }))
 
     it.live("the process at the configured address is not told to stop, even if the copy came first", () =>

@@ -143,23 +143,11 @@ describe("a session of a limited token", () => {
       assert.strictEqual(yield* send("shop", session, 1, next), "1")
     }))
 
-  it.effect("is refused with the servers to upgrade, until the cluster uses feature level 3", () =>
+  it.effect("is refused by a machine whose feature levels have no sessions with owners", () =>
     Effect.gen(function*() {
-      const program = { supported: 2 }
-      const { as, cluster, leader } = yield* started({}, program)
-      const [first = "", last = ""] = others(cluster, leader)
-      const upgrade = (id: NodeId) =>
-        Effect.all([cluster.crash(id), cluster.restart(id), TestClock.adjust("2 seconds")])
+      const { as } = yield* started({}, { supported: 2 })
       assert.strictEqual((yield* whileTimePasses(Effect.flip(as("shop").openSession)))._tag, "Forbidden")
-      program.supported = 3
-      yield* upgrade(first)
-      yield* whileTimePasses(cluster.node(leader).transferLeadership(first))
-      yield* upgrade(leader)
-      const refusal = yield* whileTimePasses(Effect.flip(as("shop", first).openSession))
-      assert.match(refusal.message, new RegExp(`^not applied: .* feature level 3: upgrade ${last}$`))
-      yield* whileTimePasses(as("root", first).openSession)
-      yield* upgrade(last)
-      yield* whileTimePasses(as("shop", first).openSession)
+      yield* whileTimePasses(as("root").openSession)
     }))
 
   it.effect("is refused while the active sessions of its name take half of the table", () =>
