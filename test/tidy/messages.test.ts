@@ -19,10 +19,6 @@ const decoders = [
 
 /** These files read the messages of Node, Effect, SQLite or the system. */
 const readersOfOthers = [
-  "cli/doctor/Verdict.ts",
-  "layers/client-protocol/client/ServerConnection.ts",
-  "layers/http/MissingUpgrade.ts",
-  "layers/peer/ContactStatus.ts",
   "features/sql/client/DatabaseError.ts",
   "features/sql/drivers/SqlErrors.ts",
   "features/sql/engine/DefaultCalls.ts",
@@ -33,7 +29,6 @@ const readersOfOthers = [
   "features/sql/legacy/OlderSqlite.ts",
   "features/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
-  "services/errors/Obstacle.ts",
   "services/machine/encoding/Reply.ts",
   "services/machine/encoding/UntaggedUnion.ts"
 ]

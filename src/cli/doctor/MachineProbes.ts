@@ -48,7 +48,7 @@ const writes = async (file: FileHandle): Promise<ReadonlyArray<number>> => {
  * Measures synced writes in `directory`. Deletes the file's name as soon as the file is open, so
  * that nothing remains, even after a crash.
  */
-export const fsync = (directory: string): Effect.Effect<Fsync, string> =>
+export const fsync = (directory: string): Effect.Effect<Fsync, NodeJS.ErrnoException> =>
   Effect.tryPromise({
     try: async () => {
       const path = join(directory, `titan-doctor-${process.pid}`)
@@ -60,7 +60,7 @@ export const fsync = (directory: string): Effect.Effect<Fsync, string> =>
         await file.close()
       }
     },
-    catch: (error) => error instanceof Error ? error.message : String(error)
+    catch: (error) => error instanceof Error ? error : new Error(String(error))
   })
 
 /** Returns the free space for users other than root. */

@@ -72,18 +72,20 @@ export const fsync = ({ directory, tookMs }: Fsync, electionMs: number): Finding
   )
 }
 
-/** Returns the finding for a failed disk test. `problem` is the error's message. */
-export const fsyncFailed = (directory: string, problem: string): Finding => ({
+/** Returns the advice for the code of a system call that has failed. */
+const diskAdvice = (code: string | undefined): string => {
+  if (code === "EACCES" || code === "EPERM") return "run this as the server's user, or give another --data-dir"
+  if (code === "ENOSPC" || code === "EDQUOT") return "free some space, or use a larger disk"
+  if (code === "EROFS" || code === "ENOTDIR") return "give a writable directory as --data-dir"
+  return "the disk is too slow or faulty: look into the system's log, and use a local SSD without other load"
+}
+
+/** Returns the finding for a failed disk test. */
+export const fsyncFailed = (directory: string, { code, message }: NodeJS.ErrnoException): Finding => ({
   check: "fsync",
   verdict: "fail",
-  found: `cannot write in ${directory}: ${problem}`,
-  advice: /EACCES|EPERM/.test(problem)
-    ? "run this as the server's user, or give another --data-dir"
-    : /ENOSPC|EDQUOT/.test(problem)
-    ? "free some space, or use a larger disk"
-    : /EROFS|ENOTDIR/.test(problem)
-    ? "give a writable directory as --data-dir"
-    : "the disk is too slow or faulty: look into the system's log, and use a local SSD without other load"
+  found: `cannot write in ${directory}: ${message}`,
+  advice: diskAdvice(code)
 })
 
 /**

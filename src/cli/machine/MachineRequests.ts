@@ -5,11 +5,12 @@ import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
+import { obstacleOf } from "../../layers/http/ConnectionErrors.ts"
 import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
 import { describe } from "../../layers/peer/connections/PeerConnection.ts"
 import { failureHeader, machinesPath } from "../../server/api/MachinesApi.ts"
 import { rowOf } from "../../services/errors/ErrorTable.ts"
-import { type Explanation, fromSystem, isRefusal } from "../../services/errors/Obstacle.ts"
+import { type Explanation, explanation, isRefusal } from "../../services/errors/Obstacle.ts"
 import { withoutOutcome } from "../../services/errors/OutcomePrefix.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
 import { visible } from "../../services/text/VisibleText.ts"
@@ -60,7 +61,7 @@ export const send = (
     const json = Result.getOrUndefined(JsonText.parse(yield* response.text))
     return { status: response.status, isTyped: response.headers[failureHeader] !== undefined, json }
   })).pipe(
-    Effect.mapError((error) => fromSystem(describe(Cause.fail(error)))),
+    Effect.mapError((error) => explanation(describe(Cause.fail(error)), obstacleOf(error))),
     Effect.timeoutOrElse({
       duration: timeoutMs,
       orElse: () => Effect.fail<Explanation>({ reason: `no answer within ${timeoutMs} ms`, obstacle: "Timeout" })

@@ -80,6 +80,14 @@ interface Line {
   readonly payload: string
 }
 
+const parseLine = (text: string | undefined, flags: Flags): Result.Result<string, string> => {
+  if (text === undefined) return Result.fail(notUtf8)
+  // If only carriage returns end the lines, the whole file would become one job.
+  return text.includes("\r")
+    ? Result.fail("it has a carriage return without a line feed; save it with the line endings of Unix or Windows")
+    : toJson(text, flags)
+}
+
 /** Reads all payloads before the first job is added. */
 const readLines = Effect.fnUntraced(function*(flags: Flags) {
   const file = fileOf(flags)
@@ -92,7 +100,7 @@ const readLines = Effect.fnUntraced(function*(flags: Flags) {
   for (const text of TextFile.lines(bytes)) {
     number++
     if (text?.trim() === "") continue
-    const json = text === undefined ? Result.fail(notUtf8) : toJson(text.replace(/\r$/, ""), flags)
+    const json = parseLine(text?.replace(/\r$/, ""), flags)
     if (Result.isFailure(json)) {
       return yield* usageError(`nothing was added: ${InputFile.describeFile(file)}, line ${number}: ${json.failure}`)
     }

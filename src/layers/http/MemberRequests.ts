@@ -11,7 +11,8 @@ import { Agent, type IncomingMessage, request as requestHttp } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import type { Socket } from "node:net"
 import { urlToHttpOptions } from "node:url"
-import { type Explanation, fromSystem, type Obstacle } from "../../services/errors/Obstacle.ts"
+import { type Explanation, explanation, type Obstacle } from "../../services/errors/Obstacle.ts"
+import { obstacleOf } from "./ConnectionErrors.ts"
 import { memberOptions, tlsProblem } from "./Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */
@@ -74,7 +75,9 @@ const explain = (error: NodeJS.ErrnoException): Explanation => {
   const known = problems[error.code ?? ""]
   if (known !== undefined) return known
   const ofTls = tlsProblem(error)
-  return ofTls === undefined ? fromSystem(error.message) : { reason: ofTls.text, obstacle: ofTls.obstacle }
+  return ofTls === undefined
+    ? explanation(error.message, obstacleOf(error))
+    : { reason: ofTls.text, obstacle: ofTls.obstacle }
 }
 
 const withoutTls = new NoAnswer({

@@ -18,6 +18,7 @@ import type { Socket } from "node:net"
 import * as Tls from "node:tls"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Obstacle } from "../../services/errors/Obstacle.ts"
+import { chainOf } from "./ConnectionErrors.ts"
 
 /** PEM texts: a certificate with its chain to a CA, its key, and the trusted CAs. */
 export interface Credentials {
@@ -153,18 +154,5 @@ const problemWith = (error: object): Problem | undefined => {
 }
 
 /** Returns the TLS problem anywhere inside `error`, or `undefined` if something else is wrong. */
-export const tlsProblem = (error: unknown): Problem | undefined => {
-  let inner: unknown = error
-  for (let depth = 0; depth < 8 && typeof inner === "object" && inner !== null; depth++) {
-    const problem = problemWith(inner)
-    if (problem !== undefined) return problem
-    inner = "reason" in inner && typeof inner.reason === "object"
-      ? inner.reason
-      : "error" in inner
-      ? inner.error
-      : "cause" in inner
-      ? inner.cause
-      : undefined
-  }
-  return undefined
-}
+export const tlsProblem = (error: unknown): Problem | undefined =>
+  chainOf(error).map(problemWith).find((problem) => problem !== undefined)

@@ -408,7 +408,14 @@ export const constructor =
       ...options(),
       maxPayload: frameBytesMax,
       perMessageDeflate: false,
-      generateMask: (mask) => void mask.fill(0)
+      generateMask: (mask) => void mask.fill(0),
+      // `ws` has the status of a refused upgrade only in its message, so add it to the error.
+      finishRequest: (request, socket) => {
+        request.once("response", ({ statusCode: status }) => {
+          socket.prependOnceListener("error", (error) => Object.assign(error, { status }))
+        })
+        request.end()
+      }
     })
 
 export interface Address {

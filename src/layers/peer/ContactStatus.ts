@@ -2,10 +2,10 @@
  * Records how calls to the other servers ended, so that an operator can see why a server has no
  * leader.
  */
-import * as Cause from "effect/Cause"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
 import type { Contact, ContactProblem } from "../../services/Transport.ts"
+import * as ConnectionErrors from "../http/ConnectionErrors.ts"
 import type { ClockReading } from "./connections/PeerConnection.ts"
 import * as PeerRpc from "./connections/PeerRpc.ts"
 
@@ -46,13 +46,11 @@ const urlLengthMax = 2048
 
 const unknown = "it has not been called yet"
 
-const contactProblem = (error: unknown, reason: string): ContactProblem => {
-  if (error instanceof PeerRpc.Refused) return "Unwanted"
-  if (Cause.isTimeoutError(error)) return "Silent"
-  // The remaining errors come from Node or Effect, and are recognized by their text.
-  if (/\b403\b/.test(reason)) return "Unwanted"
-  if (reason.includes("ECONNREFUSED")) return "ConnectionRefused"
-  return /ETIMEDOUT|time(?:d )?-?out/i.test(reason) ? "Silent" : "Unreachable"
+const contactProblem = (error: unknown): ContactProblem => {
+  if (error instanceof PeerRpc.Refused || ConnectionErrors.statusOf(error) === 403) return "Unwanted"
+  const obstacle = ConnectionErrors.obstacleOf(error)
+  if (obstacle === "NotListening") return "ConnectionRefused"
+  return obstacle === "Timeout" ? "Silent" : "Unreachable"
 }
 
 export class ContactStatus {
@@ -115,7 +113,7 @@ export class ContactStatus {
     const before = this.#known.get(peer)
     const lastMs = before !== undefined && before.problem === undefined ? this.#now() : before?.lastMs
     this.#known.set(peer, {
-      problem: contactProblem(error, reason),
+      problem: contactProblem(error),
       reason,
       lastMs,
       latestMs: before?.latestMs ?? [],

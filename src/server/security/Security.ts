@@ -241,7 +241,8 @@ const reloadTokens = Effect.fnUntraced(function*(
   const lines = [...TextFile.lines(bytes)]
   const problems = lines.flatMap((line, i) => line === undefined ? [`line ${i + 1}: ${TextFile.notUtf8}`] : [])
   const [undecodable] = problems
-  const entries = parse(lines.map((line) => line ?? "").join("\n"), (problem) => problems.push(problem))
+  const text = lines.map((line) => line ?? "").join("\n")
+  const entries = parse(text, (problem) => problems.push(problem))
   if ("problem" in entries) return yield* invalid(`${name} ${path}: ${undecodable ?? entries.problem}`)
   const report = (what: string, problem: string): Effect.Effect<void> =>
     Effect.annotateLogs(Effect.logError(`${what}: correct it, or this server can't start again`), { path, problem })

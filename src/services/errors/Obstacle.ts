@@ -38,16 +38,6 @@ export interface Explanation {
 export const explanation = (reason: string, obstacle: Obstacle | undefined): Explanation =>
   obstacle === undefined ? { reason } : { reason, obstacle }
 
-/** Explains an error of Node, Effect or the system by its message. */
-export const fromSystem = (reason: string): Explanation => {
-  // Return early for a failed DNS lookup. Its message ends with the host name, which could match
-  // one of the patterns below by chance.
-  if (reason.startsWith("getaddrinfo ")) return { reason }
-  if (reason.includes("ECONNREFUSED")) return { reason, obstacle: "NotListening" }
-  if (/TLS|certificate/.test(reason)) return { reason, obstacle: "Handshake" }
-  return /timeout|ETIMEDOUT/i.test(reason) ? { reason, obstacle: "Timeout" } : { reason }
-}
-
 const refusals: ReadonlySet<Obstacle | undefined> = new Set<Obstacle>(
   ["Refused", "Expired", "NotYetValid", "OtherHost", "OtherCa", "WithoutTls", "Handshake"]
 )

@@ -56,3 +56,13 @@ describe.each(others)("a file in $encoding", ({ bytes }) => {
       }
     }))
 })
+
+it.live("titan queue add --lines refuses a file whose lines end with only a carriage return", () =>
+  Effect.gen(function*() {
+    const path = join(yield* directory, "jobs.txt")
+    writeFileSync(path, "one\rtwo\r")
+    const line = ["queue", "add", "emails", "--lines", "--file", path]
+    const { code, stderr } = yield* runHere(line, { TITAN_ENDPOINTS: "http://127.0.0.1:1" })
+    assert.include(stderr, "line 1: it has a carriage return without a line feed")
+    assert.strictEqual(code, 2)
+  }))

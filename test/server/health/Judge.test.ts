@@ -135,11 +135,12 @@ describe("the advice of status and doctor", () => {
   })
 
   it("for a failed disk test follows the error", () => {
-    const advice = (problem: string) => Verdict.fsyncFailed("/d", problem).advice
-    assert.include(advice("EACCES: permission denied"), "the server's user")
-    assert.include(advice("ENOSPC: no space left on device"), "free some space")
-    assert.include(advice("EROFS: read-only file system"), "writable")
-    assert.include(advice("not finished after 5000 ms"), "too slow")
+    const advice = (code?: string) =>
+      Verdict.fsyncFailed("/d", Object.assign(new Error("open /ENOSPC"), { code })).advice
+    assert.include(advice("EACCES"), "the server's user")
+    assert.include(advice("ENOSPC"), "free some space")
+    assert.include(advice("EROFS"), "writable")
+    assert.include(advice(), "too slow")
   })
 })
 

@@ -18,9 +18,10 @@ import * as Socket from "effect/socket/Socket"
 import type { Change } from "../../../domain/Configuration.ts"
 import { changesMax } from "../../../domain/ConfigurationChanges.ts"
 import type { ConnectionWith } from "../../../services/client/Connection.ts"
-import { fromSystem } from "../../../services/errors/Obstacle.ts"
+import { explanation } from "../../../services/errors/Obstacle.ts"
 import { ChangeRefused } from "../../../services/errors/RaftErrors.ts"
 import { type Connection, Lost, Unreachable } from "../../../services/RaftClient.ts"
+import * as ConnectionErrors from "../../http/ConnectionErrors.ts"
 import * as MissingUpgrade from "../../http/MissingUpgrade.ts"
 import { memberHeader, memberPath } from "../../http/RpcPaths.ts"
 import * as Tls from "../../http/Tls.ts"
@@ -56,38 +57,35 @@ const describeCause = (cause: Cause.Cause<unknown>): string => {
 /**
  * Reasons for the status codes with which a server, or a proxy in front of it, refuses a client.
  */
-const accessRefusals: ReadonlyMap<string, string> = new Map([
-  ["401", "it requires a valid token"],
-  ["403", "it refuses clients from this address"]
+const accessRefusals: ReadonlyMap<number | undefined, string> = new Map([
+  [401, "it requires a valid token"],
+  [403, "it refuses clients from this address"]
 ])
 
-/**
- * Returns whether the connection was closed without an answer, as a server does that speaks only
- * TLS.
- */
-const isHungUp = (reason: string): boolean => reason === "socket hang up" || reason.includes("ECONNRESET")
-
-const isTimeout = (error: unknown): boolean =>
-  Socket.isSocketError(error) && error.reason._tag === "SocketOpenError" && error.reason.kind === "Timeout"
+/** The status codes with which a proxy blocks the route for forwarding. */
+const blockedDetours: ReadonlySet<number | undefined> = new Set([400, 403, 404, 405])
 
 const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
-  const untrusted = Tls.tlsProblem(Cause.squash(cause))
+  const error = Cause.squash(cause)
+  const untrusted = Tls.tlsProblem(error)
   if (untrusted !== undefined) {
     const { isDistrust, obstacle, text: reason } = untrusted
     return new Unreachable(isDistrust ? { reason, obstacle, isUnauthorized: true } : { reason, obstacle })
   }
   const reason = describeCause(cause)
-  if (isTimeout(Cause.squash(cause))) return new Unreachable({ reason, obstacle: "Timeout" })
-  const refused = accessRefusals.get(/Unexpected server response: (\d+)/.exec(reason)?.[1] ?? "")
+  const status = ConnectionErrors.statusOf(error)
+  if (url.endsWith(memberPath) && blockedDetours.has(status)) return new Unreachable({ reason, obstacle: "Proxy" })
+  const refused = accessRefusals.get(status)
   if (refused !== undefined) {
     return new Unreachable({ reason: `${refused} (${reason})`, obstacle: "Refused", isUnauthorized: true })
   }
-  const advice = MissingUpgrade.adviceFor(reason)
+  const advice = MissingUpgrade.adviceFor(error, reason)
   if (advice !== undefined) return new Unreachable({ reason: advice, obstacle: "Proxy" })
+  // A server that speaks only TLS closes a plain connection without an answer.
   return new Unreachable(
-    isHungUp(reason) && url.startsWith("ws:")
+    ConnectionErrors.codeOf(error) === "ECONNRESET" && url.startsWith("ws:")
       ? { reason: `${reason}; the server may accept only TLS: try https://`, obstacle: "Handshake" }
-      : fromSystem(reason)
+      : explanation(reason, ConnectionErrors.obstacleOf(error))
   )
 }
 
@@ -97,7 +95,7 @@ const unreachable = (cause: Cause.Cause<unknown>, url: string): Unreachable => {
  * blocks the route for forwarding.
  */
 export const explainDetour = (gateway: string, error: Unreachable): Unreachable =>
-  error.obstacle === "Proxy" || /Unexpected server response: 4(?:00|03|04|05)/.test(error.reason)
+  error.obstacle === "Proxy"
     ? new Unreachable({ reason: `${gateway} does not forward the connection (${error.reason})`, obstacle: "Proxy" })
     : new Unreachable({ ...error, reason: `not reached through ${gateway} (${error.reason})` })
 
@@ -169,9 +167,11 @@ const withFrames = Effect.fnUntraced(function*(
  * Returns functions that handle the end of a connection: they run `broken`, and then fail with
  * `Lost`. `orLost` wraps a call, and lets the errors that the server has sent pass unchanged.
  */
-const losses = (broken: Effect.Effect<void>) => {
-  const lost = (cause: Cause.Cause<unknown>): Effect.Effect<never, Lost> =>
-    Effect.andThen(broken, Effect.fail(new Lost(fromSystem(describeCause(cause)))))
+const losses = (broken: Effect.Effect<void>, isSilent: () => boolean) => {
+  const lost = (cause: Cause.Cause<unknown>): Effect.Effect<never, Lost> => {
+    const obstacle = isSilent() ? "Timeout" : ConnectionErrors.obstacleOf(Cause.squash(cause))
+    return Effect.andThen(broken, Effect.fail(new Lost(explanation(describeCause(cause), obstacle))))
+  }
   const orLost = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A, Exclude<E, RpcClientError> | Lost> =>
     Effect.catchCause(call, (cause): Effect.Effect<never, Exclude<E, RpcClientError> | Lost> => {
       const answer = cause.reasons.find(Cause.isFailReason)
@@ -237,7 +237,12 @@ const probes = ({ silences }: Shared, url: string, openingMs: number, timeoutMs:
   const wantedMs = Math.max(pingIntervalMs + 2 * openingMs, 2 * (silences.get(url) ?? 0))
   const pingTimeout = Math.max(pingTimeoutMsMin, Math.min(wantedMs, timeoutMs))
   silences.delete(url)
-  return { pingInterval: pingIntervalMs, pingTimeout, onPingTimeout: Effect.sync(() => silences.set(url, pingTimeout)) }
+  let isSilent = false
+  const onPingTimeout = Effect.sync(() => {
+    isSilent = true
+    silences.set(url, pingTimeout)
+  })
+  return { options: { pingInterval: pingIntervalMs, pingTimeout, onPingTimeout }, isSilent: () => isSilent }
 }
 
 type Frequent = Pick<ConnectionWith<RpcClientError | Socket.SocketError>, "propose" | "read">
@@ -290,12 +295,10 @@ export const open = Effect.fnUntraced(
       hedged(opening, scope),
       (cause) => Effect.fail(unreachable(cause, address.url))
     )
+    const pings = probes(shared, url, performance.now() - beganMs, timeoutMs)
     const protocol = Layer.effect(
       RpcClient.Protocol,
-      RpcClient.makeProtocolSocket({
-        retryPolicy: Schedule.recurs(0),
-        ...probes(shared, url, performance.now() - beganMs, timeoutMs)
-      })
+      RpcClient.makeProtocolSocket({ retryPolicy: Schedule.recurs(0), ...pings.options })
     ).pipe(Layer.provide([Layer.succeed(Socket.Socket, watch(socket, address.url, opened, broken)), serialization]))
     const context = yield* Layer.buildWithScope(protocol, scope)
     const client = yield* RpcClient.make(ClientRpcs, { disableTracing: true }).pipe(
@@ -304,7 +307,7 @@ export const open = Effect.fnUntraced(
     const frequent: Frequent = framed ?? asRpcs(client)
     yield* Deferred.await(opened)
 
-    const { lost, orLost } = losses(broken)
+    const { lost, orLost } = losses(broken, pings.isSilent)
     const reconfigure = (changes: ReadonlyArray<Change>, preview: boolean) =>
       Effect.flatMap(
         sendable(changes),

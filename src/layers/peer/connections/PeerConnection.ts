@@ -9,6 +9,8 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Dns from "node:dns"
 import type { LookupFunction } from "node:net"
+import { propertiesOf } from "../../../support/Properties.ts"
+import * as ConnectionErrors from "../../http/ConnectionErrors.ts"
 import * as MissingUpgrade from "../../http/MissingUpgrade.ts"
 import * as Tls from "../../http/Tls.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
@@ -122,27 +124,12 @@ export const findRefusal = (cause: Cause.Cause<unknown>): PeerRpc.Refused | unde
  */
 export const describe = (cause: Cause.Cause<unknown>): string => {
   if (Cause.hasInterruptsOnly(cause)) return "the other side is shutting down"
-  let error: unknown = Cause.squash(cause)
+  const error = Cause.squash(cause)
   const problem = Tls.tlsProblem(error)
   if (problem !== undefined) return problem.text
-  let text = String(error)
-  for (let depth = 0; depth < 8 && typeof error === "object" && error !== null; depth++) {
-    if ("message" in error && typeof error.message === "string" && error.message !== "") text = error.message
-    error = "reason" in error
-      ? error.reason
-      : "error" in error
-      ? error.error
-      : "cause" in error
-      ? error.cause
-      : undefined
-  }
-  return isForbidden(text)
+  const messages = ConnectionErrors.chainOf(error).map((one) => propertiesOf(one).message)
+  const text = String(messages.findLast((message) => typeof message === "string" && message !== "") ?? error)
+  return ConnectionErrors.statusOf(error) === 403
     ? `${text}: the other side does not accept this server as one of the cluster, and its log says why`
-    : MissingUpgrade.adviceFor(text) ?? text
+    : MissingUpgrade.adviceFor(error, text) ?? text
 }
-
-/**
- * Returns true if the peer answered with status 403, as worded by the WebSocket client or by the
- * HTTP client.
- */
-const isForbidden = (text: string): boolean => /Unexpected server response: 403|\(403 /.test(text)

@@ -11,7 +11,7 @@ import { silent } from "../../scriptedServers.ts"
 const failures = {
   closed: (way: string) => Effect.fail(new Unreachable({ reason: `${way} is closed`, obstacle: "NotListening" })),
   refused: (way: string) => Effect.fail(new Unreachable({ reason: `${way} refuses`, obstacle: "Refused" })),
-  blocked: () => Effect.fail(new Unreachable({ reason: "Unexpected server response: 404" })),
+  blocked: () => Effect.fail(new Unreachable({ reason: "Unexpected server response: 404", obstacle: "Proxy" })),
   dropped: () => Effect.never
 }
 
