@@ -104,6 +104,8 @@ A server refuses to start if a variable looks like a misspelling of an unset set
 \`titan serve --print-config\` prints all settings of a server with their origins, checks them and the files that they name, and exits.
 It opens no port and no data directory. Its output is a valid file for \`--config\`. When a server starts, it logs all settings that are not defaults, with their origins; \`--log-level debug\` adds the defaults.
 
+Save all text files for Titan as UTF-8, with or without a byte-order mark. That includes settings, tokens, certificates and SQL. Titan refuses other encodings, such as the UTF-16 that \`>\` writes in Windows PowerShell.
+
 A size is a number of bytes, or has a unit, as in \`64MB\` or \`1.5GiB\`. kB, MB, GB and TB are powers of 1000, and KiB, MiB, GiB and TiB powers of 1024. Files and the options of programs take a size with a unit as text: \`"64MB"\`.
 
 ## Servers

@@ -38,7 +38,7 @@ const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
     const measured = yield* MachineProbes.fsync(place).pipe(
       Effect.timeoutOrElse({
         duration: diskTimeoutMs,
-        orElse: () => Effect.fail(new Error(`not finished after ${diskTimeoutMs} ms`))
+        orElse: () => Effect.fail({ message: `not finished after ${diskTimeoutMs} ms` })
       }),
       Effect.result
     )

@@ -4,7 +4,8 @@ import { existsSync } from "node:fs"
 import { type FileHandle, open, statfs, unlink } from "node:fs/promises"
 import { dirname, join, resolve } from "node:path"
 import { monitorEventLoopDelay, performance } from "node:perf_hooks"
-import type { Fsync } from "./Verdict.ts"
+import { messageOf, propertiesOf } from "../../support/Properties.ts"
+import type { DiskFailure, Fsync } from "./Verdict.ts"
 
 /**
  * The disk test ends after `writesMax` writes, which are enough for a 99th percentile. On a slow
@@ -48,7 +49,7 @@ const writes = async (file: FileHandle): Promise<ReadonlyArray<number>> => {
  * Measures synced writes in `directory`. Deletes the file's name as soon as the file is open, so
  * that nothing remains, even after a crash.
  */
-export const fsync = (directory: string): Effect.Effect<Fsync, NodeJS.ErrnoException> =>
+export const fsync = (directory: string): Effect.Effect<Fsync, DiskFailure> =>
   Effect.tryPromise({
     try: async () => {
       const path = join(directory, `titan-doctor-${process.pid}`)
@@ -60,7 +61,7 @@ export const fsync = (directory: string): Effect.Effect<Fsync, NodeJS.ErrnoExcep
         await file.close()
       }
     },
-    catch: (error) => error instanceof Error ? error : new Error(String(error))
+    catch: (error) => ({ message: messageOf(error), code: propertiesOf(error).code })
   })
 
 /** Returns the free space for users other than root. */

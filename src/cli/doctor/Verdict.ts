@@ -72,8 +72,14 @@ export const fsync = ({ directory, tookMs }: Fsync, electionMs: number): Finding
   )
 }
 
+export interface DiskFailure {
+  readonly message: string
+  /** The code of the failed system call, such as `ENOSPC`. */
+  readonly code?: unknown
+}
+
 /** Returns the advice for the code of a system call that has failed. */
-const diskAdvice = (code: string | undefined): string => {
+const diskAdvice = (code: unknown): string => {
   if (code === "EACCES" || code === "EPERM") return "run this as the server's user, or give another --data-dir"
   if (code === "ENOSPC" || code === "EDQUOT") return "free some space, or use a larger disk"
   if (code === "EROFS" || code === "ENOTDIR") return "give a writable directory as --data-dir"
@@ -81,7 +87,7 @@ const diskAdvice = (code: string | undefined): string => {
 }
 
 /** Returns the finding for a failed disk test. */
-export const fsyncFailed = (directory: string, { code, message }: NodeJS.ErrnoException): Finding => ({
+export const fsyncFailed = (directory: string, { code, message }: DiskFailure): Finding => ({
   check: "fsync",
   verdict: "fail",
   found: `cannot write in ${directory}: ${message}`,

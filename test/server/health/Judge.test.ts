@@ -87,7 +87,7 @@ describe("the advice of status and doctor", () => {
       "check the network to n3"
     ],
     ["a server that hangs", withThird(blocked("n3", "Timeout")), "a process that hangs"],
-    ["a member without TLS", withThird(silent("n3", "not asked, because its URL has no TLS")), "with --endpoint"],
+    ["a member without TLS", withThird(blocked("n3", "NotAsked")), "with --endpoint"],
     ["a shared URL", withThird(blocked("n3", "OtherServer")), "a URL of its own"],
     [
       "a server that the leader can't reach",
@@ -135,8 +135,7 @@ describe("the advice of status and doctor", () => {
   })
 
   it("for a failed disk test follows the error", () => {
-    const advice = (code?: string) =>
-      Verdict.fsyncFailed("/d", Object.assign(new Error("open /ENOSPC"), { code })).advice
+    const advice = (code?: string) => Verdict.fsyncFailed("/d", { message: "open /ENOSPC", code }).advice
     assert.include(advice("EACCES"), "the server's user")
     assert.include(advice("ENOSPC"), "free some space")
     assert.include(advice("EROFS"), "writable")

@@ -140,4 +140,13 @@ describe("credentials for S3", () => {
       }
       assert.lengthOf(aws.received, 2)
     }))
+
+  // The SDK marks this failure only by its message, so this test fails if that changes.
+  it.effect("are not quoted from the command line of a credential_process that fails", () =>
+    Effect.gen(function*() {
+      yield* prepare({}, "[default]\ncredential_process=false hush")
+      const { problem } = yield* Effect.flip(yield* Providers.make("eu-west-1"))
+      assert.include(problem, "its credential_process failed")
+      assert.notInclude(problem, "hush")
+    }))
 })
