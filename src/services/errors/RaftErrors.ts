@@ -465,12 +465,12 @@ export class SubscriptionFailed extends Schema.TaggedError<SubscriptionFailed>()
   part: Schema.optionalKey(Schema.String),
   /**
    * For the reason `Interrupted`: what has happened, without the advice that `message` adds.
-   * Servers of Titan 0.7.0 don't send it.
+   * Not every server sends it.
    */
   problem: Schema.optionalKey(Schema.String),
   /**
    * For the reason `Refused`: true if the server has no machine or database with the requested
-   * name. Servers of Titan 0.7.0 don't send it.
+   * name. Not every server sends it.
    */
   isMachineMissing: Schema.optionalKey(Schema.Boolean)
 }) {
