@@ -1,4 +1,4 @@
-/** Keeps old releases and their feature levels out of the manual, except for the page on upgrades. */
+/** Keeps old releases and their feature levels on one page of the manual, that on upgrades. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { type Export, exportsOf, headerOf, publicModules } from "../docs/PublicExports.ts"
