@@ -131,6 +131,11 @@ export interface Contact {
   /** The complete last error message of the network, for operators. */
   readonly reason: string | undefined
   /**
+   * The cause of a refusal, if code needs it: `SameClusterId` if the server belongs to another
+   * cluster with the same id, or `StillJoining` if the refusal ends by itself.
+   */
+  readonly diagnosis?: string | undefined
+  /**
    * Time since the server was last reached, in milliseconds: 0 while it is reachable, `undefined`
    * if it has not been reached since this server started.
    */

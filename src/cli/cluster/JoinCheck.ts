@@ -4,7 +4,7 @@
  */
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../server/health/ClusterHealth.ts"
-import { peerReason } from "../../services/errors/ReleasedTexts.ts"
+import { hasDiagnosis } from "../../services/errors/ReleasedTexts.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as ClusterChanges from "./ClusterChanges.ts"
@@ -52,8 +52,8 @@ const refusalReason = ({ peers = [] }: ServerStatus, id: string): string | undef
  * the leader's. Unlike some other refusals between servers, this one is permanent, so callers need
  * not wait for it to end.
  */
-export const isInOtherCluster = (leader: ServerStatus, id: string): boolean =>
-  peerReason(refusalReason(leader, id) ?? "") === "SameClusterId"
+export const isInOtherCluster = ({ peers = [] }: ServerStatus, id: string): boolean =>
+  peers.some((peer) => peer.id === id && peer.problem === "Unwanted" && hasDiagnosis(peer, "SameClusterId"))
 
 /**
  * Returns an error for the operator if `id` was added but it and the cluster refuse each other.

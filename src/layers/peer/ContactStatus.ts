@@ -3,7 +3,7 @@
  * leader.
  */
 import type { NodeId } from "../../domain/NodeId.ts"
-import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
+import { hasDiagnosis } from "../../services/errors/ReleasedTexts.ts"
 import type { Contact, ContactProblem } from "../../services/Transport.ts"
 import * as ConnectionErrors from "../http/ConnectionErrors.ts"
 import type { ClockReading } from "./connections/PeerConnection.ts"
@@ -16,6 +16,7 @@ interface Known {
    */
   problem: ContactProblem | undefined
   reason: string | undefined
+  diagnosis?: string | undefined
   /** When a connection was last open. */
   lastMs: number | undefined
   /** The durations of the latest round trips to the peer, oldest first. */
@@ -115,6 +116,7 @@ export class ContactStatus {
     this.#known.set(peer, {
       problem: contactProblem(error),
       reason,
+      diagnosis: error instanceof PeerRpc.Refused ? error.diagnosis : undefined,
       lastMs,
       latestMs: before?.latestMs ?? [],
       version: undefined,
@@ -124,8 +126,8 @@ export class ContactStatus {
 
   /** Returns true if the last call to `peer` ended in a refusal that time alone won't resolve. */
   isRefused(peer: NodeId): boolean {
-    const { problem, reason = "" } = this.#known.get(peer) ?? {}
-    return problem === "Unwanted" && !isPassingRefusal(reason)
+    const known = this.#known.get(peer)
+    return known?.problem === "Unwanted" && !hasDiagnosis(known, "StillJoining")
   }
 
   forget(peer: NodeId): void {
@@ -139,6 +141,7 @@ export class ContactStatus {
     }
     const { lastMs, latestMs = [], problem, reason, version } = known
     const announced = {
+      ...(known.diagnosis === undefined ? {} : { diagnosis: known.diagnosis }),
       ...(version === undefined ? {} : { version }),
       ...(known.clockAheadMs === undefined ? {} : { clockAheadMs: known.clockAheadMs }),
       ...(known.etcdUrl === undefined ? {} : { etcdUrl: known.etcdUrl })

@@ -1,13 +1,14 @@
 /** Finds the pairs of members that refuse each other, or can't reach each other. */
-import { isPassingRefusal } from "../../services/errors/ReleasedTexts.ts"
+import { hasDiagnosis } from "../../services/errors/ReleasedTexts.ts"
 
 interface Peer {
   readonly id: string
   readonly problem: string | null | undefined
   readonly reason: string | null | undefined
+  readonly diagnosis?: string | undefined
 }
 
-const isRefusing = ({ problem, reason }: Peer): boolean => problem === "Unwanted" && !isPassingRefusal(reason ?? "")
+const isRefusing = (peer: Peer): boolean => peer.problem === "Unwanted" && !hasDiagnosis(peer, "StillJoining")
 
 interface Call {
   readonly id: string

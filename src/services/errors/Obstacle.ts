@@ -39,8 +39,8 @@ export const explanation = (reason: string, obstacle: Obstacle | undefined): Exp
   obstacle === undefined ? { reason } : { reason, obstacle }
 
 const refusals: ReadonlySet<Obstacle | undefined> = new Set<Obstacle>(
-  ["Refused", "Expired", "NotYetValid", "OtherHost", "OtherCa", "WithoutTls", "Handshake"]
+  ["Refused", "Expired", "NotYetValid", "OtherHost", "OtherCa", "WithoutTls", "Handshake", "OldRelease"]
 )
 
-/** Returns true if a server runs but refuses this client, or if this client doesn't trust it. */
+/** Returns true if a server runs but refuses this client, or if this client refuses it. */
 export const isRefusal = ({ obstacle }: Explanation): boolean => refusals.has(obstacle)

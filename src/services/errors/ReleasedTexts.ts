@@ -1,35 +1,40 @@
 /**
- * Recognizes the cause of an error from its text. This is needed where servers of earlier releases
- * send no separate field for the cause.
+ * The phrases that Titan 0.7.0 searches error messages for, and the searches that remain because
+ * its servers send no field for these causes.
  */
 
 /**
- * These phrases are part of the protocols, because released clients search error messages for them.
+ * These phrases are part of the protocols, because clients of 0.7.0 search error messages for them.
  * Servers build their messages from them, so never change one. If clients must recognize a new
  * cause, add a field to the error instead of a phrase.
  */
 export const phrases = {
   levelTooLow: "needs feature level",
   sameClusterId: ". Two clusters were begun",
+  stillJoining: "is still joining its cluster",
   subscribe: "; subscribe "
 } as const
 
 /**
- * Returns "SameClusterId" if the text of a peer's refusal says that two separate clusters were
- * begun with the same id. A server's status has only that text.
+ * The causes of a refusal between two servers that code tells apart. `SameClusterId`: two separate
+ * clusters were begun with the same id. `StillJoining`: the refusing server has only just joined,
+ * so the refusal ends by itself.
  */
-export const peerReason = (message: string): "SameClusterId" | undefined =>
-  message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
+export type Diagnosis = "SameClusterId" | "StillJoining"
 
-/**
- * A phrase in the message with which a server refuses a peer while that server is still joining the
- * cluster. Never change it: a status reports only the text of a refusal, so other versions search
- * for this phrase.
- */
-export const stillJoining = "is still joining its cluster"
+interface PeerProblem {
+  readonly diagnosis?: string | undefined
+  readonly reason?: string | null | undefined
+}
 
-/** Returns true if a peer's refusal is temporary, because the peer has only just joined. */
-export const isPassingRefusal = (message: string): boolean => message.includes(stillJoining)
+const diagnosisPhrases: Readonly<Record<Diagnosis, string>> = {
+  SameClusterId: phrases.sameClusterId,
+  StillJoining: phrases.stillJoining
+}
+
+/** Returns true if a refusal between two servers has the cause `wanted`. */
+export const hasDiagnosis = ({ diagnosis, reason }: PeerProblem, wanted: Diagnosis): boolean =>
+  diagnosis === undefined ? reason?.includes(diagnosisPhrases[wanted]) === true : diagnosis === wanted
 
 /**
  * Returns the problem that has interrupted a subscription, or `undefined` for any other error. For

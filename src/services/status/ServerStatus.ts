@@ -38,6 +38,8 @@ const Peer = Schema.Struct({
   id: Schema.String,
   problem: Schema.NullOr(Schema.Literals(["ConnectionRefused", "Silent", "Unwanted", "NoAddress", "Unreachable"])),
   reason: Schema.NullOr(Schema.String),
+  /** The cause of a refusal: SameClusterId, StillJoining, or a word that a later version adds. */
+  diagnosis: Schema.optionalKey(Schema.String),
   /** Milliseconds since the member was last reachable: 0 while it is, null if it never was. */
   contactAgeMs: Schema.NullOr(Schema.Int),
   /** The round trip in milliseconds; null if it hasn't been measured. */
@@ -47,7 +49,7 @@ const Peer = Schema.Struct({
    * positive if the member's clock is ahead.
    */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
-  /** The member's version of Titan; absent if it isn't connected or runs a version before 0.2.0. */
+  /** The member's version of Titan; absent if it isn't connected. */
   version: Schema.optionalKey(Schema.String),
   /**
    * Present if two processes have lately run as this member, from copies of one data directory.
@@ -164,10 +166,11 @@ const readiness = (status: Status): Pick<ServerStatus, "failedCheck" | "notReady
 const convertAddedFields = (status: Status): Partial<ServerStatus> => ({
   ...readiness(status),
   leaderlessMs: rounded(status.leaderless?.forMs),
-  peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
+  peers: status.peers.map(({ ageMs, copy, clockAheadMs, diagnosis, id, problem, reason, roundTripMs, version }) => ({
     id,
     problem: problem ?? null,
     reason: reason ?? null,
+    ...(diagnosis === undefined ? {} : { diagnosis }),
     contactAgeMs: rounded(ageMs),
     roundTripMs: roundTripMs === undefined ? null : Number(roundTripMs.toFixed(2)),
     ...(clockAheadMs === undefined ? {} : { clockAheadMs }),

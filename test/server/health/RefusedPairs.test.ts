@@ -49,6 +49,11 @@ describe("members that refuse each other", () => {
     assert.deepStrictEqual([mayFail(cluster), judge(surveyOf(cluster))], [2, []])
   })
 
+  it("are no problem if the diagnosis says that one has only just joined, whatever the words", () => {
+    const refused = peer("n5", { problem: "Unwanted", reason: "any wording", diagnosis: "StillJoining" })
+    assert.deepStrictEqual(judge(surveyOf(five(up("n4", { peers: [refused] }), up("n5")))), [])
+  })
+
   it("are no problem while one of them is still joining", () => {
     const cluster = five({ ...up("n4"), member: "joining" }, refusing("n5", "n4"))
     assert.deepStrictEqual(judge(surveyOf(cluster)), [])

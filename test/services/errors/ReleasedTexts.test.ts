@@ -1,7 +1,7 @@
 /** The texts in this file are those of released servers. Never change them. */
 import { assert, describe, it } from "@effect/vitest"
 import { databaseReason, phrases as ofDatabases } from "../../../src/features/sql/model/ReleasedTexts.ts"
-import { interruptionOf, peerReason, phrases } from "../../../src/services/errors/ReleasedTexts.ts"
+import { hasDiagnosis, interruptionOf, phrases } from "../../../src/services/errors/ReleasedTexts.ts"
 
 describe("the texts of released servers", () => {
   it("are still sent, because released clients search for them", () => {
@@ -16,6 +16,7 @@ describe("the texts of released servers", () => {
         ofConnection: "belongs",
         sameClusterId: ". Two clusters were begun",
         readOnly: "titan-read-only",
+        stillJoining: "is still joining its cluster",
         subscribe: "; subscribe "
       }
     )
@@ -37,8 +38,10 @@ describe("the texts of released servers", () => {
 
   it("distinguish a second cluster from a server that was not added", () => {
     const start = "so neither takes anything from the other."
-    assert.strictEqual(peerReason(`${start} Two clusters were begun. Decide which one to keep`), "SameClusterId")
-    assert.isUndefined(peerReason(`${start} If n4 is new, add it. If two clusters were begun, decide`))
+    const reason = `${start} Two clusters were begun. Decide which one to keep`
+    assert.isTrue(hasDiagnosis({ reason }, "SameClusterId"))
+    assert.isFalse(hasDiagnosis({ reason: `${start} If n4 is new, add it` }, "SameClusterId"))
+    assert.isFalse(hasDiagnosis({ reason, diagnosis: "StillJoining" }, "SameClusterId"))
   })
 
   it("name the problem that has interrupted a subscription", () => {

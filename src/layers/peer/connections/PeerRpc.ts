@@ -59,6 +59,8 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
     "Level"
   ]),
   message: Schema.String,
+  /** A `Diagnosis`, or a word that a later version adds. */
+  diagnosis: Schema.optionalKey(Schema.String),
   /**
    * Present if the two cluster ids differ: the called server's cluster id, its standing
    * (`MemberState`), and whether it counts the caller among its members.

@@ -3,7 +3,7 @@
  * disk ids that the peer and this server remember for other servers.
  */
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { stillJoining } from "../../../services/errors/ReleasedTexts.ts"
+import { type Diagnosis, phrases } from "../../../services/errors/ReleasedTexts.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
 import * as ClusterMismatch from "../ClusterMismatch.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
@@ -45,7 +45,7 @@ export const foreignProblem = (
   diskId: DiskId,
   { disks, standing }: PeerRpc.Greeting | PeerRpc.Welcome,
   voters: ReadonlyArray<NodeId> = []
-): string | undefined => {
+): { readonly diagnosis: Diagnosis; readonly message: string } | undefined => {
   const others = validDisks(disks)
   const { configuration } = known.addresses
   const isVoter = configuration.voters.includes(peer) || configuration.outgoing.includes(peer)
@@ -56,7 +56,10 @@ export const foreignProblem = (
   if (own !== "Member" || isVoter || mayBeNew || isKnown) return undefined
   // If this server is still catching up and knows no disks yet, not knowing `peer` proves nothing.
   if (known.disks.known.size === 0 && !configuration.voters.includes(known.id)) {
-    return `${known.id} ${stillJoining}, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
+    const message =
+      `${known.id} ${phrases.stillJoining}, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
+    return { diagnosis: "StillJoining", message }
   }
-  return ClusterMismatch.sameId(peer, voters, { clusterId: known.identity.clusterId, id: known.id })
+  const message = ClusterMismatch.sameId(peer, voters, { clusterId: known.identity.clusterId, id: known.id })
+  return { diagnosis: "SameClusterId", message }
 }

@@ -271,14 +271,15 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     const { addresses, identity, levels } = known
     const { from } = hello
     if (hello.standing === undefined) return yield* refuse("ProtocolVersion", describeTooOld(from))
-    const problem = foreignProblem(known, findMemberState(known), from, diskId, hello)
+    const foreign = foreignProblem(known, findMemberState(known), from, diskId, hello)
+    const problem = foreign && new PeerRpc.Refused({ reason: "ClusterId", ...foreign })
     // Refuse before the peer's disk is remembered. Otherwise its next call would come from a known
     // disk, and would pass this check.
-    if (problem !== undefined && addresses.isMember(from)) return yield* refuse("ClusterId", problem)
+    if (problem !== undefined && addresses.isMember(from)) return yield* problem
     yield* rememberCaller(known, hello, diskId)
     const ownProblem = checkOwnDisk(known, hello)
     if (ownProblem !== undefined) return yield* ownProblem
-    if (problem !== undefined) return yield* refuse("ClusterId", problem)
+    if (problem !== undefined) return yield* problem
     const tooLow = levels.refusalOf(from, hello.level)
     if (tooLow !== undefined && addresses.isMember(from)) return yield* tooLow
     addresses.report(from, hello.url)
@@ -304,7 +305,7 @@ const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
     if (standing === undefined || joinsFragments !== true) return yield* refuse("Level", describeTooOld(peer))
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${peer} did not say which disk it has`)
     const foreign = foreignProblem(known, findMemberState(known), peer, diskId, welcome, welcome.voters)
-    if (foreign !== undefined) return yield* refuse("ClusterId", foreign)
+    if (foreign !== undefined) return yield* new PeerRpc.Refused({ reason: "ClusterId", ...foreign })
     yield* remember(known, peer, diskId, "CalledDisk", reportIn(welcome))
     if (standing === "Member") known.ownDisk.accepted()
     yield* known.removal.record(peer, welcome.absentAt)

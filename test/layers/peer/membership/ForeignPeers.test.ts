@@ -5,7 +5,7 @@ import { foreignProblem } from "../../../../src/layers/peer/membership/ForeignPe
 const diskOf = (n: number): string => String(n).repeat(32)
 
 /** Returns the answer of n2, which has met no disk, to n3, which has met n1's disk. */
-const problemAmong = (voters: ReadonlyArray<string>): string | undefined => {
+const problemAmong = (voters: ReadonlyArray<string>) => {
   const known = {
     id: "n2",
     identity: { clusterId: "a", diskId: diskOf(2) },
@@ -18,10 +18,12 @@ const problemAmong = (voters: ReadonlyArray<string>): string | undefined => {
 
 describe("a server that shares no disk with its caller", () => {
   it("refuses it without advice to delete data while it is joining itself", () => {
-    assert.match(problemAmong(["n1"]) ?? "", /^n2 is still joining its cluster.* passes by itself/)
+    assert.strictEqual(problemAmong(["n1"])?.diagnosis, "StillJoining")
+    assert.match(problemAmong(["n1"])?.message ?? "", /^n2 is still joining its cluster.* passes by itself/)
   })
 
   it("reports two clusters if it is a voter", () => {
-    assert.include(problemAmong(["n2"]), "Two clusters were begun")
+    assert.strictEqual(problemAmong(["n2"])?.diagnosis, "SameClusterId")
+    assert.include(problemAmong(["n2"])?.message, "Two clusters were begun")
   })
 })
