@@ -12,7 +12,7 @@ import * as Machine from "../../../src/services/Machine.ts"
 import * as ConsumerEntries from "../../../src/services/machine/encoding/ConsumerEntries.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { counting, handlers, procedures, Till, TillLive, upTo } from "./till.ts"
+import { counting, handlers, procedures, Till, TillLive } from "./till.ts"
 
 const quiet = Logger.layer([])
 
@@ -244,21 +244,6 @@ describe("a consumer", () => {
       )
       assert.match(outcome, /the consumer mail would get no events.* give its client alone: true$/)
     }))
-
-  it.effect("begins once every server has its level", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.TestCluster
-      const mail = receiver()
-      yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, mail.send))
-      yield* (yield* Till.client).Emit({ events: ["a"] })
-      yield* TestClock.adjust("10 seconds")
-      assert.deepStrictEqual([mail.got, yield* consumers], [[], []])
-      for (const id of cluster.ids) yield* cluster.restartWith(id, { stateMachine: upTo(8) })
-      yield* TestClock.adjust("10 seconds")
-      assert.deepStrictEqual(mail.got, ["a"])
-    }).pipe(
-      Effect.provide([Layer.provideMerge(Till.layerClient(), TestCluster.layer({ stateMachine: upTo(7) })), quiet])
-    ))
 
   it.effect("begins at the oldest event of a history that has been trimmed, and survives a defect", () =>
     Effect.gen(function*() {

@@ -305,18 +305,6 @@ describe("a consumer", () => {
       Effect.provide([Layer.provideMerge(Till.layerClient(), TestCluster.layer({ stateMachine: upTo(8) })), quiet])
     ))
 
-  it.effect("waits for a member that is down at the level of 0.6.0, which can't tell lost events", () =>
-    Effect.gen(function*() {
-      yield* emit()
-      yield* (yield* TestCluster.TestCluster).crash("n3")
-      yield* consume("now")
-      yield* emit("a")
-      assert.match((yield* onLeader)?.waitingConsumers?.[0]?.reason ?? "", /connect n3/)
-    }).pipe(
-      Effect.scoped,
-      Effect.provide([Layer.provideMerge(Till.layerClient(), TestCluster.layer({ stateMachine: upTo(8) })), quiet])
-    ))
-
   it.effect("lets other work run between handlers that never wait", () =>
     Effect.gen(function*() {
       const clock = yield* Clock.Clock

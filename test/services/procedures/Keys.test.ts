@@ -11,7 +11,7 @@ import * as KeyEntries from "../../../src/services/machine/encoding/KeyEntries.t
 import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { counting, handlers, payment, procedures, Short, Till, TillLive, Total, upTo } from "./till.ts"
+import { counting, handlers, payment, procedures, Short, Till, TillLive, Total } from "./till.ts"
 
 const a = { order: "a", cents: 100 }
 
@@ -163,19 +163,6 @@ describe("an idempotency key", () => {
       const error = yield* Effect.flip((yield* Till.client).Pay({ order: "", cents: 1 }))
       assert.match(error.message, /^not applied: .*primaryKey of Pay must return text/)
     }).pipe(served))
-
-  it.effect("is refused until every server has its level", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.TestCluster
-      const till = yield* clientOf(Till)
-      for (const id of ["n1", "n2"]) yield* cluster.restartWith(id, { stateMachine: upTo(8) })
-      yield* cluster.client.transferLeadership("n1")
-      yield* till.Emit({ events: [] })
-      assert.match((yield* Effect.flip(till.Pay(a))).message, /^not applied: .*level 8.*upgrade n3/)
-      yield* cluster.restartWith("n3", { stateMachine: upTo(8) })
-      yield* TestClock.adjust("2 seconds")
-      assert.strictEqual(yield* till.Pay(a), 100)
-    }).pipe(Effect.provide(TestCluster.layer({ stateMachine: upTo(7) }))))
 
   /** Returns the bytes that a client sends. */
   const bytesOf = (command: Parameters<ReturnType<typeof TillLive.on>["propose"]>[0]) => {

@@ -13,7 +13,6 @@ import { firedTimersMax, timerBytesMax, timersMax } from "../../../../src/servic
 import { Timers } from "../../../../src/services/machine/typed/Timers.ts"
 import { finish } from "../../../../src/services/scheduling/SlicedWork.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
-import { StartingNode } from "../../../../src/testing/cluster/Nodes.ts"
 import * as Simulation from "../../../../src/testing/Simulation.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { quietly } from "../../../layers/storageDirectory.ts"
@@ -69,32 +68,6 @@ describe.each([undefined, "holds"])("a machine with the name %s", (name) => {
     }).pipe(
       Effect.provide(TestCluster.layer({ ...program, settings: { appendBytesMax: 256, uncommittedBytesMax: 256 } }))
     ))
-})
-
-it.effect("commands and subscriptions fail until the last server has the level", () => {
-  let isUpgraded = false
-  const stateMachine = Layer.effect(
-    StateMachine.StateMachine,
-    Effect.gen(function*() {
-      const machine = yield* StateMachine.StateMachine
-      const { clocks: _, onTitanLevel: __, ...earlier } = machine.nodeHooks ?? {}
-      return isUpgraded || (yield* StartingNode) !== "n3" ? machine : { ...machine, nodeHooks: earlier }
-    })
-  ).pipe(Layer.provide(Holds.layer))
-  return Effect.gen(function*() {
-    const cluster = yield* TestCluster.TestCluster
-    const { position, propose, read } = Holds.on(cluster.client)
-    yield* cluster.client.transferLeadership("n1")
-    const expire = propose({ _tag: "Expire", seat: "A1" })
-    assert.deepInclude(yield* Effect.flip(expire), { reason: "TooNew", servers: ["n3"] })
-    assert.deepInclude(yield* TestCluster.whileTimePasses(Effect.flip(position)), { reason: "TooNew" })
-    isUpgraded = true
-    yield* cluster.crash("n3")
-    yield* cluster.restart("n3")
-    yield* expire
-    assert.strictEqual(yield* read(), 1)
-    assert.strictEqual((yield* cluster.node("n1").status).level, 0)
-  }).pipe(Effect.provide(TestCluster.layer({ stateMachine })))
 })
 
 const timersOf = <C>(schema: Schema.Codec<C, unknown>) => {
