@@ -13,8 +13,8 @@
  * indices. Other systems may also hold revisions as fencing tokens, including revisions of an
  * earlier cluster that was restored from the same backup.
  *
- * A cluster normally raises its feature level (the cluster-wide version that enables features) only
- * once all members are connected. But at a low level, the key-value store can't tell leases of the
+ * At a low feature level (the cluster-wide version that enables features), a server of 0.7.0 takes
+ * requests while a member is missing. But the key-value store then can't tell leases of the
  * lost cluster from its own. So the restore itself raises the level to `levelMin`, at which the
  * store can.
  *
