@@ -81,25 +81,12 @@ describe("a program whose lease was revoked", () => {
 })
 
 describe("a new cluster", () => {
-  it.effect("lets programs wait for a lock or a leadership until its last server has started", () =>
-    Effect.gen(function*() {
-      const { cluster, store } = yield* incomplete
-      const lock = yield* Effect.forkChild(as(store)(Lock.withLock("a", () => Effect.succeed("held"))))
-      const election = yield* Effect.forkChild(as(store)(Election.whileElected("a", () => Effect.succeed("led"))))
-      yield* TestClock.adjust("15 seconds")
-      yield* cluster.restart("n3")
-      const results = yield* TestCluster.whileTimePasses(Effect.all([Fiber.join(lock), Fiber.join(election)]))
-      assert.deepStrictEqual(results, ["held", "led"])
-    }))
-
-  it.effect("names the server that is missing to programs that can't wait, or have waited long", () =>
+  it.effect("gives programs a lock and a leadership, although its last server hasn't started", () =>
     Effect.gen(function*() {
       const { store } = yield* incomplete
-      for (const wait of ["0 seconds", "1 hour"] as const) {
-        const error = yield* TestCluster.whileTimePasses(
-          Effect.flip(as(store)(Lock.withLock("a", () => Effect.void, { wait })))
-        )
-        assert.match(error.message, /connect n3/)
-      }
+      const lock = yield* Effect.forkChild(as(store)(Lock.withLock("a", () => Effect.succeed("held"))))
+      const election = yield* Effect.forkChild(as(store)(Election.whileElected("a", () => Effect.succeed("led"))))
+      const results = yield* TestCluster.whileTimePasses(Effect.all([Fiber.join(lock), Fiber.join(election)]))
+      assert.deepStrictEqual(results, ["held", "led"])
     }))
 })

@@ -19,23 +19,6 @@ import { as, cuttable, started } from "../coordination/programs.ts"
 const { whileTimePasses } = TestCluster
 
 describe("a job", () => {
-  it.effect("warns that it does not run in a new cluster without its last server, and runs afterwards", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
-      yield* cluster.crash("n3")
-      const { lines, logged } = warnings()
-      let runs = 0
-      const job = CronJob.run("report", "* * * * * *", () => Effect.sync(() => runs++))
-      const running = yield* Effect.forkChild(logged(as(KeyValueClient.make(cluster.client))(job)))
-      yield* TestClock.adjust("25 seconds")
-      assert.match(lines.join("\n"), /^the job report can't be read, so it does not run: .* which ones to start .*$/)
-      assert.strictEqual(runs, 0)
-      yield* cluster.restart("n3")
-      yield* TestClock.adjust("5 seconds")
-      assert.isAbove(runs, 1)
-      assert.isUndefined(running.pollUnsafe())
-    }))
-
   it.effect("warns once that it waits for a cluster that does not answer", () =>
     Effect.gen(function*() {
       const { cluster } = yield* started
