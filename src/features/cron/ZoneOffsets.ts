@@ -2,7 +2,7 @@
 /** Finds the moments at which the clocks of a time zone change, as when summer time begins. */
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
-import { orUndefined } from "../../features/sql/model/Messages.ts"
+import * as Result from "effect/Result"
 
 /** A span of time with a constant offset from UTC. `toMs` is exclusive, and may be infinite. */
 export interface Stretch {
@@ -33,7 +33,7 @@ const find = (name: string): ZoneOffsets | undefined => {
   const { timeZone } = new Intl.DateTimeFormat("en-US", { timeZone: zone.id }).resolvedOptions()
   if (timeZone === "UTC") return utc
   const instant = Temporal.Instant.fromEpochMilliseconds(0)
-  return orUndefined(() => changing(instant.toZonedDateTimeISO(timeZone).timeZoneId))
+  return Result.getOrUndefined(Result.try(() => changing(instant.toZonedDateTimeISO(timeZone).timeZoneId)))
 }
 
 /** The zones by name. All schedules share them, because `Intl` is slow to resolve a name. */

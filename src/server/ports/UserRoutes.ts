@@ -102,7 +102,8 @@ type Served = Effect.Effect<HttpServerResponse.HttpServerResponse, Types.unhandl
 
 /**
  * Builds the program's routes on a separate router. Fails if a route has a path that belongs to
- * Titan. This doesn't use `HttpRouter.toHttpEffect`, because that would not report the routes' paths.
+ * Titan. This doesn't use `HttpRouter.toHttpEffect`, because that would not report the routes'
+ * paths.
  */
 const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.HttpRouter>, requests: OpenRequests) =>
   Effect.gen(function*() {

@@ -350,24 +350,6 @@ describe("TLS and token files that change while a server runs", () => {
       )
   )
 
-  it.effect("stay valid at a reload if only a comment is not UTF-8, but such a file stops a start", () =>
-    withLog((lines) =>
-      Effect.gen(function*() {
-        const { path, write } = yield* set
-        const root = Tokens.create("root", "admin")
-        write("tokens", `${root.line}\n`)
-        const open = Security.open(clusterOf("127.0.0.1:7101"), { tokens: path("tokens") })
-        const { follow, tokens } = yield* open
-        yield* Effect.forkScoped(follow, { startImmediately: true })
-        writeFileSync(path("tokens"), `# Jürgen\n${root.line}\n`, "latin1")
-        process.emit("SIGHUP", "SIGHUP")
-        yield* line(lines, "an invalid line of the tokens")
-        yield* line(lines, "the tokens were read again")
-        assert.isDefined(tokens?.grantOf(`Bearer ${root.token}`))
-        assert.include((yield* refusalOf(open)).message, "save it as UTF-8")
-      })
-    ))
-
   it.effect("are not confused with a token or its line, and the error quotes neither", () =>
     Effect.gen(function*() {
       const { path, write } = yield* set

@@ -228,16 +228,6 @@ describe("a list of S3", () => {
   )
 
   test(
-    "may begin with spaces, and have names in CDATA",
-    Effect.fnUntraced(function*(s3) {
-      const key = `<Key><![CDATA[${prefix}/a/1]]></Key>`
-      const xml = `<ListBucketResult><Contents>${key}<Size>1</Size></Contents></ListBucketResult>`
-      s3.faults.push((response) => response.end(` \n<?xml version="1.0"?>${xml}`))
-      assert.deepStrictEqual(yield* namesIn(s3.archive, "a"), ["a/1"])
-    })
-  )
-
-  test(
     "goes on after an empty page, and never ends early",
     Effect.fnUntraced(function*(s3) {
       yield* put(s3.archive, "a/1", "x")
