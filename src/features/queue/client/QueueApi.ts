@@ -268,7 +268,10 @@ const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<strin
 /** The formats for payloads and results that are JSON text already. */
 export const asText: Work.Formats<string, string> = { payload: unchanged, result: unchanged }
 
-/** Removes the line breaks from JSON text. The value stays the same, since they occur only between tokens. */
+/**
+ * Removes the line breaks from JSON text. The value stays the same, since they occur only between
+ * tokens.
+ */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
 /**

@@ -201,8 +201,8 @@ export class QueueClient {
   }
 
   /**
-   * Sends a worker's `Work` command, which reports how attempts have ended. If the store is full, it
-   * sends a smaller report: stuck jobs (whose history doesn't match the handler) are reported as
+   * Sends a worker's `Work` command, which reports how attempts have ended. If the store is full,
+   * it sends a smaller report: stuck jobs (whose history doesn't match the handler) are reported as
    * delayed, and the details of errors are left out.
    */
   #sendWork(work: Extract<Action, { readonly _tag: "Work" }>): Effect.Effect<Reply<"Jobs">, RequestError> {

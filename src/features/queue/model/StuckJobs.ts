@@ -29,7 +29,8 @@ export const stuckInWords = ({ actual, expected }: Mismatch): string =>
   + "If the code is unchanged, move its limiters and timers into steps"
 
 /**
- * Converts a `Stuck` outcome to `Delayed`, with an error so short that even a full store accepts it.
+ * Converts a `Stuck` outcome to `Delayed`, with an error so short that even a full store accepts
+ * it.
  */
 export const withoutStuck = (end: AttemptEnd, nowMs: number): AttemptEnd => {
   if (end.outcome._tag !== "Stuck") return end

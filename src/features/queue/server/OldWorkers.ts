@@ -1,8 +1,8 @@
 /**
  * Refuses a worker of Titan 0.1.0 or 0.2.0 when it joins a queue. Such a worker moves jobs with its
- * own transactions, or misreads their steps. It waits for signals that no program sends any more, so
- * jobs would wait beside it without an error. The leader refuses it before the log, because what a
- * stored transaction computes must not change.
+ * own transactions, or misreads their steps. It waits for signals that no program sends any more,
+ * so jobs would wait beside it without an error. The leader refuses it before the log, because what
+ * a stored transaction computes must not change.
  */
 import { Buffer } from "node:buffer"
 import { codecs, decoded, extensionKind, isNew } from "../../../layers/kv/full-path/Messages.ts"

@@ -15,7 +15,10 @@ import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
 import { keysIn } from "./JobExecution.ts"
 
-/** Matches the key of a job's record, which a worker of 0.7.0 writes itself if its store was built by hand. */
+/**
+ * Matches the key of a job's record, which a worker of 0.7.0 writes itself if its store was built
+ * by hand.
+ */
 const recordPattern = new RegExp(`^${allQueues}([^/]*)/ended/(.*)$`, "s")
 
 const added = (text: string, valueBytes: number): Change => {

@@ -1,7 +1,7 @@
 /**
  * Refuses a client's command that has the bytes of an entry that only a leader may write. A client
- * could otherwise set a machine's time, or switch its version. It also passes on the refusals of the
- * machine's hook `refusalOf`.
+ * could otherwise set a machine's time, or switch its version. It also passes on the refusals of
+ * the machine's hook `refusalOf`.
  */
 import { kindOf } from "../../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"

@@ -39,7 +39,10 @@ export interface Shape {
   readonly reporting: number
   readonly keeping: number
   readonly ttl: number
-  /** True if workers end their jobs with transactions, as those of 0.7.0 do on a store that was built by hand. */
+  /**
+   * True if workers end their jobs with transactions, as those of 0.7.0 do on a store that was
+   * built by hand.
+   */
   readonly endsInTransactions: boolean
 }
 

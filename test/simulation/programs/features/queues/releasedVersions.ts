@@ -1,4 +1,7 @@
-/** Loads the releases that may share a cluster with this version, as they are built from the git history. */
+/**
+ * Loads the releases that may share a cluster with this version, as they are built from the git
+ * history.
+ */
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
