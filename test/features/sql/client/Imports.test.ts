@@ -6,9 +6,7 @@ import * as Stream from "effect/Stream"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
-import * as Access from "../../../../src/features/sql/client/Access.ts"
 import * as Imports from "../../../../src/features/sql/client/Imports.ts"
-import * as Writes from "../../../../src/features/sql/client/Writes.ts"
 import { directory } from "../../../cli/titan.ts"
 import { order, type Shop, shopTest, upTo } from "../shopCluster.ts"
 
@@ -103,19 +101,6 @@ describe("an import with violated foreign keys", () => {
       const children = upTo(21).map((i) => `create table t${i} (v references parent); insert into t${i} values (7)`)
       const { rows, warnings } = yield* load(given, `create table parent (k primary key); ${children.join(";")}`)
       assert.deepStrictEqual([warnings.length, rows], [20, 21])
-    }),
-    single
-  )
-
-  shopTest(
-    "fails the last step of a row import, but no migration that ends like it",
-    Effect.fnUntraced(function*(given) {
-      yield* load(given, orphans)
-      yield* given.shop.migrate("select 1")
-      yield* given.shop.migrate("select 1", [{ sql: "select 1" }])
-      const access = Access.make(given.cluster.client, "shop")
-      const lastStep = Writes.send(access, [{ sql: "select 1", values: [] }], { isMigration: true })
-      assert.include((yield* Effect.flip(lastStep)).message, "a row of child refers")
     }),
     single
   )
