@@ -37,7 +37,7 @@ export class PeerLevels {
     return this.#supported
   }
 
-  /** The fields of a `Welcome` that announce the levels of this server and of its named machines. */
+  /** The fields of a `Welcome` that announce the levels of this server and of its machines. */
   get welcome(): Pick<PeerRpc.Welcome, "level" | "machines"> {
     return { level: this.#supported, machines: this.#machines }
   }

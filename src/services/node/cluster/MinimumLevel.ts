@@ -36,7 +36,7 @@ export const titanName = "titan/level"
  */
 export const foundingMsMax = 2000
 
-/** Says whether Titan's level is that of the store, or is counted beside that of a user's machine. */
+/** Says whether Titan's level is the store's, or is counted beside that of a user's machine. */
 type Place = "Store" | "Separate"
 
 const placeOf = ({ levels, nodeHooks = {} }: StateMachine["Service"]): Place | undefined => {

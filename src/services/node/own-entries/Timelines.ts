@@ -4,9 +4,9 @@
  * cluster's history has changed. The leader *begins* the timeline by writing that id into the log,
  * and requests wait until it has.
  *
- * Requests also wait until the minimum feature level is applied (`MinimumLevel.ts`), with or without
- * a timeline. If a user's machine needs a level of its own for the command that writes the id, and
- * that level can't rise, requests go on without a timeline.
+ * Requests also wait until the minimum feature level is applied (`MinimumLevel.ts`), with or
+ * without a timeline. If a user's machine needs a level of its own for the command that writes the
+ * id, and that level can't rise, requests go on without a timeline.
  */
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
