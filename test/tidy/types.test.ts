@@ -11,6 +11,6 @@ describe("the source", () => {
   })
 
   it("gets no further `as never`; give the value its type, or lower this count after removing one", () => {
-    assert.strictEqual(linesWhere(sources, inCode(/\bas never\b/)).length, 43)
+    assert.strictEqual(linesWhere(sources, inCode(/\bas never\b/)).length, 41)
   })
 })

@@ -308,7 +308,8 @@ export type FailureKind = typeof failureKinds[number]["kind"]
 export type Failure = TypeOf<typeof paddedFailure> & { readonly kind?: FailureKind }
 
 const withKind = (padded: Failure): Failure => {
-  const found = failureKinds.find(({ byte, reason }) => reason === padded.reason && padded.message.endsWith(byte))
+  const lastByte = padded.message.at(-1)
+  const found = failureKinds.find(({ byte, reason }) => reason === padded.reason && byte === lastByte)
   return { ...padded, message: padded.message.trimEnd(), ...(found && { kind: found.kind }) }
 }
 

@@ -29,8 +29,8 @@ const loneReturn = /\r[^\S\r\n]*\S/
 const hidesText = (token: string): boolean => token.startsWith("--") && loneReturn.test(token)
 
 /**
- * Returns the reason to refuse a text that has a lone carriage return within a `--` comment. Editors
- * show a new line there, but SQLite ignores everything up to the next line feed.
+ * Returns the reason to refuse a text that has a lone carriage return within a `--` comment.
+ * Editors show a new line there, but SQLite ignores everything up to the next line feed.
  */
 export const commentProblem = (text: string): string | undefined => {
   if (!loneReturn.test(text)) return undefined
