@@ -6,7 +6,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { readdirSync, readFileSync } from "node:fs"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { levelMin } from "../../src/support/Features.ts"
 import * as Titan from "../cli/titan.ts"
@@ -44,6 +44,14 @@ const all = [0, 1, 2]
 
 const hasTailIn = (directory: string): boolean =>
   readdirSync(directory).some((name) => name.endsWith(".wal") && readFileSync(join(directory, name)).includes(tailText))
+
+/** Saves the bytes that `titan snapshot save` would write, without starting another process. */
+const saveBackup = (leader: string, path: string) =>
+  Effect.promise(async () => {
+    const response = await fetch(`${leader}/v1/snapshot?consistency=stale`)
+    assert.isTrue(response.ok)
+    writeFileSync(path, await response.bytes())
+  })
 
 /** Waits until the archive has every entry that is committed now. */
 const untilArchived = (urls: ReadonlyArray<string>) =>
@@ -85,7 +93,7 @@ const store = Effect.fnUntraced(function*({ application, isHeld = false, release
   const receipts = [first, yield* receiptOf("second")]
   const urls = cluster.urls.filter((_, i) => i !== absent)
   const backup = join(folder, "backup.snapshot")
-  yield* VersionedCluster.runAs(last, "snapshot", "save", backup, ...VersionedCluster.flagsOf(urls))
+  yield* saveBackup(cluster.urls[leader] ?? "", backup)
   if (archive !== undefined) yield* untilArchived(urls)
   yield* reachLevel(urls, application.levelOf(release))
 
@@ -119,7 +127,7 @@ const open = Effect.fnUntraced(function*(origin: Origin) {
   yield* checkRestored("the backup", backup, false)
   if (archive !== undefined) yield* checkRestored("the archive", archive, false)
 
-  // Of the first two servers, only the one with the longer log can lead.
+  // The absent member has the shortest log, so the other server leads.
   const [first, third] = losesTail ? [follower, leader] : [leader, follower]
   yield* cluster.startAll([first, absent], current, ...archiving)
   yield* reachLevel(cluster.urls.filter((_, i) => i !== third), levelMin)

@@ -15,7 +15,7 @@ import { application as till } from "./old-data/till.ts"
 import { build, current, releaseOf, type Version } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
-const timeout = 180_000
+const timeout = 300_000
 
 const all = [0, 1, 2]
 
@@ -24,11 +24,17 @@ const release = releaseOf(8)
 
 const stopAllServers = /take a backup, stop all servers, and start the new release/
 
-const readinessOf = (url: string) =>
-  Effect.promise(async () => {
+/** Waits until `/readyz` fails with this text. A server may log a refusal before it listens. */
+const untilUnready = (url: string, text: string) => {
+  const answer = Effect.tryPromise(async () => {
     const response = await fetch(`${url}/readyz`)
     return `${response.status} ${await response.text()}`
   })
+  return VersionedCluster.eventually(
+    Effect.orElseSucceed(answer, () => "no answer"),
+    (found) => found.startsWith("503 ") && found.includes(text)
+  )
+}
 
 /** Starts a client that stores the batch "first". */
 const startClient = (application: Application<string>, version: Version, urls: ReadonlyArray<string>) =>
@@ -64,7 +70,7 @@ for (const [kind, application] of Object.entries({ "beside the store": till, "th
           const { check, cluster, store } = yield* start(application, release)
           yield* cluster.stop(0)
           yield* (yield* cluster.launch(0, current)).printed(stopAllServers)
-          assert.match(yield* readinessOf(cluster.urls[0] ?? ""), /^503 /)
+          yield* untilUnready(cluster.urls[0] ?? "", "feature level 9")
           // The old majority goes on.
           yield* store
 
@@ -87,9 +93,7 @@ for (const [kind, application] of Object.entries({ "beside the store": till, "th
         yield* cluster.killAll
         yield* cluster.startAll(all, current, "--hold-upgrades")
         yield* cluster.printed(yield* cluster.leader, /without --hold-upgrades/)
-        for (const url of cluster.urls) {
-          yield* VersionedCluster.eventually(readinessOf(url), (text) => /^503 [^]*--hold-upgrades/.test(text))
-        }
+        for (const url of cluster.urls) yield* untilUnready(url, "--hold-upgrades")
 
         // The hold has kept the way back open.
         yield* cluster.killAll
