@@ -253,7 +253,10 @@ export const serve = (callers: InboundPeers) =>
       const hello = yield* first
       return hello?.kind === kinds.hello ? yield* hellos.decode(hello.body) : yield* unexpected(hello?.kind)
     })
-    const greeting = yield* Effect.tapCause(introduced, (cause) => callers.logStranger(describe(ending(cause))))
+    // A server that shuts down ends its connections itself, which says nothing about the caller.
+    const logFailure = (cause: Cause.Cause<unknown>): Effect.Effect<void> =>
+      stream.writableEnded ? Effect.void : callers.logStranger(describe(ending(cause)))
+    const greeting = yield* Effect.tapCause(introduced, logFailure)
     const { token, ...welcome } = yield* Effect.catch(callers.greet(greeting, certificate), refuse)
     reader.bodyBytesMax = WebSocketRoute.frameBytesMax
     yield* send(kinds.welcome, welcomes.encode(welcome))
