@@ -12,7 +12,7 @@ import { convertedCopyOf, type Files } from "../Files.ts"
 import type { MakeHost } from "../SqliteProcess.ts"
 
 /** The leader's `CommandChain`, which appends the pages. */
-interface Chain {
+export interface Chain {
   readonly isBroken: boolean
   send(part: Uint8Array): Effect.Effect<void>
 }
