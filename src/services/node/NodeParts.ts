@@ -216,7 +216,7 @@ export const make = Effect.fnUntraced(function*(
     clocks,
     agings,
     ownEntries: new OwnEntries(sources, offer, yield* BatchClock, levels.minimum.isApplied),
-    leadership: new Leadership(levels.minimum.isApplied),
+    leadership: new Leadership(levels.minimum.isApplied, () => levels.minimum.onRequest()),
     pacedWrites: new PacedWrites(),
     handOvers: new HandOvers({
       ...base,

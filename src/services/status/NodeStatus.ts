@@ -62,9 +62,14 @@ export interface Status extends CoreStatus, SharedFields {
   readonly isFounding?: true
   /**
    * Present until this server has applied the lowest feature level at which it takes requests.
-   * `holders` keep that level away with `holdUpgrades`, and `outdated` members don't support it.
+   * `isOldData` is true if the log has commands, but no entry with that level. `holders` keep the
+   * level away with `holdUpgrades`, and `outdated` members don't support it.
    */
-  readonly lowLevel?: { readonly holders: ReadonlyArray<NodeId>; readonly outdated: ReadonlyArray<NodeId> }
+  readonly lowLevel?: {
+    readonly isOldData: boolean
+    readonly holders: ReadonlyArray<NodeId>
+    readonly outdated: ReadonlyArray<NodeId>
+  }
   /** The milliseconds for which a write to this server's log has hung, if one does. */
   readonly diskHungMs?: number | undefined
   /** Present while a full disk still has room for the log, so that deletes work. */

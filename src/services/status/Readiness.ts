@@ -154,9 +154,10 @@ const founding = (status: Status): ReadonlyArray<Check> => {
   return [check("founding", problem, "")]
 }
 
-export const describeLowLevel = ({ holders, outdated }: NonNullable<Status["lowLevel"]>): string => {
+export const describeLowLevel = ({ holders, isOldData, outdated }: NonNullable<Status["lowLevel"]>): string => {
   const problem = `this release takes no requests until the cluster uses feature level ${levelMin}`
   if (outdated.length > 0) return `${problem}, which ${listed(outdated)} can't run. ${levelMinAdvice}`
+  if (!isOldData) return "this server takes no requests until it has applied the entry with the cluster's feature level"
   return holders.length === 0
     ? `${problem}. A leader of this release raises the level at once. ${levelMinAdvice}`
     : `${problem}, but upgrades are held. Take a backup, and restart ${listed(holders)} without --hold-upgrades ` +

@@ -3,7 +3,7 @@
  * when it stops leading.
  */
 import * as Effect from "effect/Effect"
-import { constTrue } from "effect/Function"
+import { constTrue, constVoid } from "effect/Function"
 import type { Term } from "../../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../../domain/NodeState.ts"
 import { refusing } from "../../machine/compatibility/StartupCheck.ts"
@@ -24,10 +24,15 @@ export class Leadership {
   #isClosed = false
   readonly #waiting = new Set<() => void>()
   readonly #mayBegin: (state: NodeState) => boolean
+  readonly #onWork: () => void
 
-  /** The work of a leader also waits until `mayBegin` returns true. */
-  constructor(mayBegin: (state: NodeState) => boolean = constTrue) {
+  /**
+   * The work of a leader also waits until `mayBegin` returns true. `onWork` is called when the
+   * program has work for a leader.
+   */
+  constructor(mayBegin: (state: NodeState) => boolean = constTrue, onWork: () => void = constVoid) {
     this.#mayBegin = mayBegin
+    this.#onWork = onWork
   }
 
   /** Starts or interrupts the work. Called after each turn of the node's main loop. */
@@ -69,6 +74,10 @@ export class Leadership {
 
   /** See `RaftNode.Service.whileLeading`. */
   readonly whileLeading = <A, E, R>(work: (term: Term) => Effect.Effect<A, E, R>): Effect.Effect<never, E, R> =>
+    Effect.andThen(Effect.sync(this.#onWork), this.run(work))
+
+  /** Like `whileLeading`, but for the state machine's own work, so it doesn't call `onWork`. */
+  readonly run = <A, E, R>(work: (term: Term) => Effect.Effect<A, E, R>): Effect.Effect<never, E, R> =>
     this.#found((term) => term).pipe(
       Effect.flatMap((term) =>
         Effect.raceFirst(
@@ -104,6 +113,6 @@ export const runMachineWork = (
   leader: Leader
 ): Effect.Effect<never, StorageError> => {
   const work = whileLeading && restarting(() => whileLeading(leader))
-  const leading = work === undefined ? Effect.never : leadership.whileLeading(() => work)
+  const leading = work === undefined ? Effect.never : leadership.run(() => work)
   return halted === undefined ? leading : Effect.raceFirst(refusing(halted), leading)
 }

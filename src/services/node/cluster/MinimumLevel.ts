@@ -97,7 +97,7 @@ export class MinimumLevel {
     })
   }
 
-  /** Notes that a request has to wait for the minimum. */
+  /** Notes that a request, or a program's work for the leader, has to wait for the minimum. */
   onRequest(): void {
     this.#requestedMs = Math.min(this.#requestedMs, this.#parts.now())
   }
@@ -120,9 +120,10 @@ export class MinimumLevel {
 
   report(state: NodeState): Pick<Status, "lowLevel"> {
     if (this.isApplied(state)) return {}
-    const holders = Founding.isFounding(state) ? [] : this.#hold.holders(state)
     const isMissing = this.isMissing(state)
-    return { lowLevel: isMissing ? { holders, outdated: this.#outdated(state) } : { holders: [], outdated: [] } }
+    const isOldData = isMissing && state.log.lastIndex > 0 && !Founding.isFounding(state)
+    const holders = isOldData ? this.#hold.holders(state) : []
+    return { lowLevel: { isOldData, holders, outdated: isMissing ? this.#outdated(state) : [] } }
   }
 
   /** Warns if members keep this leader from reaching the minimum. Called after each turn. */

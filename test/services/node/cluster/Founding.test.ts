@@ -4,7 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as Readiness from "../../../../src/services/status/Readiness.ts"
-import { levelMax, levelMin } from "../../../../src/support/Features.ts"
+import { levelMax, levelMin, levelMinAdvice } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { Counter } from "../../named-machines/deployments.ts"
 
@@ -55,6 +55,23 @@ describe("a new cluster whose third server crashes before the first election", (
       yield* TestCluster.whileTimePasses(KeyValueClient.make(cluster.client).put("a", "1"))
       yield* assertReady(cluster)
       assert.strictEqual((yield* cluster.node("n1").status).level, levelMin)
+    }))
+
+  it.effect("starts the work of whileLeading, although no client sends a request", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withoutThird(Counter.layer)
+      let runs = 0
+      const work = () => Effect.sync(() => void runs++)
+      for (const id of ["n1", "n2"]) yield* Effect.forkChild(cluster.node(id).whileLeading(work))
+      yield* TestClock.adjust("4 seconds")
+      assert.strictEqual(runs, 1)
+    }))
+
+  it.effect("gets no advice that is meant for the data of an old release", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withoutThird(KeyValueStore.layer)
+      yield* assertWaiting(cluster)
+      assert.notInclude(Readiness.verbose("readyz", Readiness.ready(yield* cluster.node("n1").status)), levelMinAdvice)
     }))
 
   it.effect("becomes ready when the operator removes that server", () =>

@@ -130,6 +130,15 @@ it.effect("entries that were uncommitted when the old release stopped keep its r
     assert.deepInclude(items[0], { createRevision: lastLogIndex, version: 3 })
   }))
 
+it.effect("a server that restarts alone with a current log doesn't advise stopping all servers", () =>
+  Effect.gen(function*() {
+    const cluster = yield* TestCluster.make({ size: 3, seed: 1, stateMachine: KeyValueStore.layer })
+    yield* whileTimePasses(store.write(cluster))
+    yield* Effect.forEach(cluster.ids, cluster.crash)
+    yield* cluster.restart("n1")
+    assert.notInclude(Readiness.verbose("readyz", Readiness.ready(yield* cluster.node("n1").status)), levelMinAdvice)
+  }))
+
 it.effect("a machine without Titan's levels takes requests at level 0", () =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.make({ size: 3, seed: 1, stateMachine: oldCounter })
