@@ -80,8 +80,7 @@ const makeStore = (limits: Limits, context: Context.Context<never>): StateMachin
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
   const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)
   const store = new LocalStore(historyBytesMax, storeBytesMax, quotas?.counted)
-  const machine = Machine.make(store, queues, storeBytesMax, context, quotas)
-  return { ...machine, nodeHooks: { ...machine.nodeHooks, refusalOf: OldWorkers.refusalOf } }
+  return Machine.make(store, queues, storeBytesMax, context, quotas)
 }
 
 /**
@@ -148,7 +147,7 @@ export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits
     Effect.zipWith(
       Effect.context<never>(),
       NamedLayers.build(machines),
-      (context, built) => StateMachine.of(combine(makeStore(limits, context), built, wordsFor))
+      (context, built) => StateMachine.of(combine(makeStore(limits, context), built, wordsFor, OldWorkers.refusalOf))
     )
   ))
   NamedLayers.storeLayers.add(store)

@@ -173,7 +173,7 @@ const restore = <E>(store: Machine, parts: Parts, content: Stream.Stream<Uint8Ar
   })
 
 /** Builds the interface through which the node opens and inspects the named machines. */
-const describe = (parts: Parts): NamedMachines => ({
+const describe = (parts: Parts, refusalOfStore: NamedMachines["refusalOf"]): NamedMachines => ({
   supported: Object.fromEntries([...parts].map(([name, { supported }]) => [name, supported])),
   neededFor: (command) => {
     if (!NamedRequests.isRequest(command)) return undefined
@@ -183,6 +183,7 @@ const describe = (parts: Parts): NamedMachines => ({
     return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
   },
   refusalOf: (command) => {
+    if (!NamedRequests.isNamed(command)) return refusalOfStore(command)
     if (NamedRequests.isOpening(command)) return Reply.unreadable
     return NamedRequests.find(parts, command)?.refusalOf(NamedRequests.requestIn(command))
   },
@@ -335,11 +336,15 @@ const hooksOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): Nod
   permit: permitting(store, parts)
 })
 
-/** Returns the store together with `machines`, as the state machine of a node. */
+/**
+ * Returns the store together with `machines`, as the state machine of a node. `refusalOfStore`
+ * returns the reply to a command for the store that the leader must keep out of the log.
+ */
 export const combine = (
   store: Machine,
   machines: Readonly<Record<string, Machine>>,
-  wordsFor: WordsFor = plainWords
+  wordsFor: WordsFor = plainWords,
+  refusalOfStore: NamedMachines["refusalOf"] = () => undefined
 ): Machine => {
   // Sort by name, so that snapshots of the same state have the same bytes on all servers.
   const sorted = Object.entries(machines).toSorted(([a], [b]) => a < b ? -1 : 1)
@@ -400,7 +405,7 @@ export const combine = (
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
     ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),
-    machines: { ...describe(parts), wordsFor }
+    machines: { ...describe(parts, refusalOfStore), wordsFor }
   }
 }
 

@@ -1,7 +1,6 @@
 /**
  * Refuses a client's command that has the bytes of an entry that only a leader may write. A client
- * could otherwise set a machine's time, or switch its version. It also passes on the refusals of
- * the machine's hook `refusalOf`.
+ * could otherwise set a machine's time, or switch its version.
  */
 import { kindOf } from "../../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
@@ -22,6 +21,6 @@ export const refusingForgeries = ({ find, requestIn }: HostedMachines): Source =
     const hasVersions = hooks?.versions !== undefined
     const kind = hasClock || hasVersions ? kindOf(requestIn(bytes)) : undefined
     const isForged = kind?.writer === "leader" && (kind.hook === "clocks" ? hasClock : hasVersions)
-    return isForged ? Reply.unreadable : hooks?.refusalOf?.(bytes)
+    return isForged ? Reply.unreadable : undefined
   }
 })
