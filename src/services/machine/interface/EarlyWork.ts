@@ -100,8 +100,6 @@ export interface NodeAccess {
    * majority's.
    */
   readonly hasDiverged: () => boolean
-  /** Returns a refusal that names the members which don't support this feature level, if any. */
-  readonly tooNew: (level: number) => Uint8Array | undefined
   /** Appends a command of the machine itself. It waits while the log is nearly full. */
   readonly append: (entry: Uint8Array) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
   /** Succeeds when a majority has confirmed that this server leads. */

@@ -206,11 +206,7 @@ export class FeatureLevels {
   refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
     const { levels } = this.#machine
     if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
-    return this.refusalOfLevel(state, levels.neededFor(command))
-  }
-
-  /** Like `refusalOf`, but takes the needed level instead of a command. */
-  refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
+    const needed = levels.neededFor(command)
     const inForce = Levels.latest(state.levels)
     if (needed <= inForce || !isLeader(state)) return undefined
     const obstacle = this.obstacleTo(state, needed)

@@ -77,7 +77,6 @@ const notRunning = Effect.die(new Error("the node does not run during a replay")
 const accessTo = ({ content }: Source, entryAt: (index: LogIndex) => Entry | undefined): NodeAccess => ({
   term: () => 0,
   hasDiverged: () => false,
-  tooNew: () => undefined,
   append: () => notRunning,
   confirm: notRunning,
   askStore: () => notRunning,

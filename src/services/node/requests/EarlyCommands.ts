@@ -17,7 +17,6 @@ import { type EarlyWork, type Ending, type NodeAccess, smallBytesMax } from "../
 import * as SessionContent from "../../snapshot-content/SessionContent.ts"
 import type { Storage } from "../../Storage.ts"
 import * as Timer from "../../time/Timer.ts"
-import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import { Holdings, type Origin } from "../Fairness.ts"
 import { noQuery } from "../reads/NoQuery.ts"
 import { forMachine } from "./ChangeRequests.ts"
@@ -203,16 +202,11 @@ export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void>
 export const accessTo = (
   parts: Appending & Pick<Parts, "compactor" | "disk" | "handOvers">,
   requests: Pick<NodeRequests, "read" | "readStale">,
-  { openSnapshot }: Storage["Service"],
-  levels: Pick<FeatureLevels, "refusalOfLevel">
+  { openSnapshot }: Storage["Service"]
 ): NodeAccess => ({
   disk: parts.disk,
   term: () => parts.turns.state().term,
   hasDiverged: () => hasDiverged(parts.turns.state()),
-  tooNew: (level) => {
-    const refusal = levels.refusalOfLevel(parts.turns.state(), level)
-    return refusal === "Soon" ? undefined : refusal
-  },
   append: (command) =>
     Effect.andThen(
       untilRoomInLog(parts),
