@@ -31,7 +31,7 @@ export const faults = {
 export const describeRefusals = (failures: ReadonlyArray<Explanation>): string => {
   const found = new Set(failures.map(({ obstacle }) => obstacle))
   if (found.has("OldRelease")) {
-    return "this client needs servers of Titan 0.7.0 or later (docs/operations/change.md#upgrade)"
+    return "this client needs servers of Titan 0.7.0 or later, at feature level 9 or higher (docs/operations/change.md#upgrade)"
   }
   const fault = Object.values(faults).find(({ obstacle }) => found.has(obstacle))
   const isAboutClient = found.has("Refused") || found.has("OtherCa")

@@ -21,7 +21,7 @@ export const obstacles = [
   "NotAsked",
   // Another server than the expected one answers at the URL.
   "OtherServer",
-  // The server runs a release of Titan that is too old for this client.
+  // The release of the server, or its feature level, is too old for this client.
   "OldRelease",
   // The server has not answered yet.
   "Pending"

@@ -9,7 +9,7 @@ import * as RaftClientHttp from "../../../../src/layers/client-protocol/RaftClie
 import { Lost } from "../../../../src/services/client/ClientErrors.ts"
 import { ofNode } from "../../../../src/services/client/Connection.ts"
 import * as RaftClient from "../../../../src/services/RaftClient.ts"
-import { version } from "../../../../src/services/status/ServerStatus.ts"
+import { type ServerStatus, version } from "../../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../../fakeNode.ts"
 
 /** Returns a client of a server that announces no release, and has `release` in its status. */
@@ -18,6 +18,13 @@ const clientOf = (release: string) => {
   const connection = { ...present, status: Effect.map(present.status, (status) => ({ ...status, version: release })) }
   const connect = () => Effect.as(ServerRelease.check(connection, undefined), connection)
   return RaftClient.make({ endpoints: ["n1"], sessions: false }, connect)
+}
+
+/** Checks a server whose status is that of a store of 0.7.0, except for `fields`. */
+const checkServer = (fields: Partial<ServerStatus>) => {
+  const { status } = ofNode(FakeNode.make().service, () => undefined)
+  const ofRelease = { id: "n1", version: "0.7.0", supportedLevels: { n1: 9 }, ...fields }
+  return ServerRelease.check({ status: Effect.map(status, (found) => ({ ...found, ...ofRelease })) }, undefined)
 }
 
 describe("a client", () => {
@@ -43,6 +50,28 @@ describe("a client", () => {
       const [server] = yield* (yield* clientOf(release)).status
       assert.strictEqual(server?._tag, "Up")
     }))
+
+  it.effect("fails at once at a store of 0.7.0 that is held below level 9, and names the member", () =>
+    Effect.gen(function*() {
+      const error = yield* Effect.flip(checkServer({ level: 4, upgradesHeldBy: ["n2"] }))
+      assert.isTrue(error.isUnauthorized)
+      assert.match(error.reason, /feature level 4.*restart n2 without --hold-upgrades/)
+    }))
+
+  it.effect("waits for a store of 0.7.0 whose level can still rise to 9", () =>
+    Effect.gen(function*() {
+      const error = yield* Effect.flip(checkServer({ level: 8 }))
+      assert.isFalse(error.isUnauthorized)
+      assert.include(error.reason, "start all members")
+    }))
+
+  it.effect.each<[string, Partial<ServerStatus>]>([
+    ["a store of 0.7.0 that is held at level 9", { level: 9, upgradesHeldBy: ["n1"] }],
+    ["a new cluster of 0.7.0", { level: 0 }],
+    ["a machine without the store, whatever its own level", { level: 2, titanLevel: 9 }],
+    ["a hand-written machine with levels of its own", { level: 2, supportedLevels: { n1: 3 } }],
+    ["a later release, which raises its level by itself", { level: 4, version }]
+  ])("uses %s", ([, fields]) => checkServer(fields))
 
   it.effect("asks for the status only if the server has announced no release", () =>
     Effect.gen(function*() {
