@@ -211,11 +211,8 @@ export const isTooNew = (reply: Uint8Array): boolean =>
   reply.length > tooNewMark.length && startsWith(reply, tooNewMark)
 
 /** Decodes a reply that `tooNew` has made. */
-export const problemIn = (reply: Uint8Array): typeof TooNew.Type =>
-  decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
-
 const readTooNew = (reply: Uint8Array): Malformed => {
-  const { message, servers } = problemIn(reply)
+  const { message, servers } = decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
   return new Malformed({ message: `not applied: ${message}`, reason: "TooNew", servers })
 }
 
