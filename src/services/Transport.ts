@@ -17,19 +17,10 @@ import type { Message } from "../domain/Message.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Settings } from "../domain/Settings.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
+import type { LevelPlace } from "../support/Features.ts"
 import type { Traffic } from "./observation/Measures.ts"
 
 export type { Message } from "../domain/Message.ts"
-
-/**
- * The feature levels that a peer has announced. `machines` is `undefined` if it isn't known yet.
- *
- * @internal
- */
-export interface PeerSupport {
-  readonly level: number
-  readonly machines?: Readonly<Record<string, number>> | undefined
-}
 
 /**
  * A piece of a snapshot. The leader sends it to a server that is too far behind for the leader's
@@ -292,11 +283,12 @@ export class Transport extends Context.Service<Transport, {
      */
     readonly machines?: Readonly<Record<string, number>>
     /**
-     * Returns true for a peer that runs too old a release, whatever level is in force.
+     * Says where peers announce Titan's level. It is plain data like the other fields, because a
+     * transport may clone them.
      *
      * @internal
      */
-    readonly isTooOld?: (peer: PeerSupport) => boolean
+    readonly place?: LevelPlace | undefined
   }) => void
   /**
    * Returns the feature levels that the connected servers have announced. Without this method, the

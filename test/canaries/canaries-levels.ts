@@ -153,7 +153,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "levels",
     bug: "a leader takes commands below the minimum level",
     file: "src/services/node/cluster/MinimumLevel.ts",
-    find: "this.#isApplied = this.#place === undefined",
+    find: "this.#isApplied = this.place === undefined",
     replace: "this.#isApplied = true",
     caughtBy: "tests",
     tests: minimum,

@@ -18,7 +18,6 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { constFalse } from "effect/Function"
 import * as Layer from "effect/Layer"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
@@ -31,9 +30,9 @@ import {
   type ContactProblem,
   type Inbound,
   type PeerMessage,
-  type PeerSupport,
   Transport
 } from "../../services/Transport.ts"
+import { isTooOld, type LevelPlace } from "../../support/Features.ts"
 
 /**
  * Delays and probabilities of the faults of a network.
@@ -398,11 +397,11 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
     const heardMs = new Map<NodeId, number>()
     let members: ReadonlyArray<NodeId> = []
     let inForce = 0
-    let isTooOld: (peer: PeerSupport) => boolean = constFalse
+    let place: LevelPlace | undefined
     const levelOf = (peer: NodeId): number => network.supportedLevels?.get(peer) ?? 0
     const isOutdated = (peer: NodeId): boolean =>
       network.supportedLevels?.has(peer) === true
-      && isTooOld({ level: levelOf(peer), machines: network.machines?.get(peer) })
+      && isTooOld(place, { level: levelOf(peer), machines: network.machines?.get(peer) })
     const isRefused = (peer: NodeId): boolean => levelOf(peer) < inForce || isOutdated(peer)
     const reachable = () => members.filter((peer) => network.problem(id, peer) === undefined && !isOutdated(peer))
     const contactOf = (clock: Clock.Clock) => (peer: NodeId): Contact => {
@@ -421,19 +420,23 @@ export const layer = (options: { readonly network: Network; readonly id: NodeId 
           deliver(event)
         })
       )
+    const announcing: Pick<Transport["Service"], "supportedLevels" | "supportedMachines" | "useLevels"> = {
+      useLevels: (levels) => {
+        inForce = levels.inForce
+        place = levels.place
+        network.supportedLevels?.set(id, levels.supported)
+        network.machines?.set(id, levels.machines ?? {})
+      },
+      supportedLevels: () => new Map(reachable().map((peer) => [peer, levelOf(peer)])),
+      supportedMachines: () => new Map(reachable().map((peer) => [peer, network.machines?.get(peer) ?? {}]))
+    }
     return {
       sendsAs: id,
       send: Eager.lazy((to: NodeId, message: PeerMessage) =>
         to === id || isRefused(to) ? Effect.void : Eager.of(network, "send")(id, to, message)
       ),
-      useLevels: (levels) => {
-        inForce = levels.inForce
-        isTooOld = levels.isTooOld ?? constFalse
-        network.supportedLevels?.set(id, levels.supported)
-        network.machines?.set(id, levels.machines ?? {})
-      },
-      supportedLevels: () => new Map(reachable().map((peer) => [peer, levelOf(peer)])),
-      supportedMachines: () => new Map(reachable().map((peer) => [peer, network.machines?.get(peer) ?? {}])),
+      // If a program's own network doesn't store the levels, the nodes ask each other for them.
+      ...(network.supportedLevels && network.machines && announcing),
       reconfigure: (configuration) =>
         Effect.sync(() => {
           members = Configuration.members(configuration).filter((one) => one !== id)

@@ -7,10 +7,9 @@
  * `Hello`, so that it learns that the cluster exists. The same holds for a server that supports
  * less than `levelMin`, because a leader raises the level that far without asking.
  */
-import { constFalse } from "effect/Function"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import type { PeerSupport, Transport } from "../../../services/Transport.ts"
-import { levelMin, levelMinAdvice } from "../../../support/Features.ts"
+import type { Transport } from "../../../services/Transport.ts"
+import { isTooOld, levelMin, levelMinAdvice, type LevelPlace, type PeerSupport } from "../../../support/Features.ts"
 import * as PeerRpc from "../connections/PeerRpc.ts"
 
 export const describeTooOld = (peer: NodeId): string =>
@@ -22,11 +21,11 @@ export class PeerLevels {
   #inForce = 0
   /** The feature level of each named state machine of this server. */
   #machines: Readonly<Record<string, number>> = {}
-  #isTooOld: (peer: PeerSupport) => boolean = constFalse
+  #place: LevelPlace | undefined
 
   use(levels: Parameters<NonNullable<Transport["Service"]["useLevels"]>>[0]): void {
-    const { inForce, isTooOld = constFalse, machines = {}, supported } = levels
-    this.#isTooOld = isTooOld
+    const { inForce, machines = {}, place, supported } = levels
+    this.#place = place
     this.#machines = machines
     this.#supported = supported
     this.#inForce = inForce
@@ -62,7 +61,7 @@ export class PeerLevels {
   }
 
   #problem(peer: NodeId, support: PeerSupport): string | undefined {
-    if (this.#isTooOld(support)) return describeTooOld(peer)
+    if (isTooOld(this.#place, support)) return describeTooOld(peer)
     if (!this.isTooLow(support.level)) return undefined
     return `${peer} supports feature level ${support.level}, and the cluster uses level ${this.#inForce}: ` +
       `start ${peer} with the version of the program that the other servers run`

@@ -15,7 +15,7 @@ import * as LevelChange from "../../../domain/LevelChange.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { levelMax, levelMin } from "../../../support/Features.ts"
+import { levelMax, levelMin, titanName } from "../../../support/Features.ts"
 import { phrases } from "../../errors/ReleasedTexts.ts"
 import * as AnnouncedLayouts from "../../machine/compatibility/AnnouncedLayouts.ts"
 import { SnapshotLevel } from "../../machine/compatibility/StateRestoring.ts"
@@ -27,7 +27,7 @@ import { StorageError } from "../../Storage.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { Announcing } from "./LevelExchange.ts"
 import { findObstacle, type Obstacle } from "./MemberSupport.ts"
-import { type MinimumLevel, titanName } from "./MinimumLevel.ts"
+import type { MinimumLevel } from "./MinimumLevel.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
 
 type Machine = StateMachine["Service"]
@@ -228,7 +228,7 @@ export class FeatureLevels {
     this.#transport.useLevels({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),
-      isTooOld: this.minimum.isTooOld,
+      place: this.minimum.place,
       machines: {
         ...(this.#titanSupported === 0 ? this.#machine.machines?.supported : { [titanName]: this.#titanSupported }),
         ...announcedVersions(this.#machine),

@@ -15,20 +15,13 @@ import { members } from "../../../domain/Configuration.ts"
 import * as Levels from "../../../domain/Levels.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { levelMin } from "../../../support/Features.ts"
+import { isTooOld, levelMin, type LevelPlace } from "../../../support/Features.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { describeLowLevel } from "../../status/Readiness.ts"
-import type { PeerSupport } from "../../Transport.ts"
 import type { NodeBase } from "../NodePart.ts"
 import * as Founding from "./Founding.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
-
-/**
- * A server announces a feature level for each of its machines, by name. If a user's machine runs
- * alone, the server adds Titan's own level to that list under this name, which no machine can have.
- */
-export const titanName = "titan/level"
 
 /**
  * The time for which a request waits for the absent voters of a new cluster, in milliseconds. The
@@ -36,10 +29,7 @@ export const titanName = "titan/level"
  */
 export const foundingMsMax = 2000
 
-/** Says whether Titan's level is the store's, or is counted beside that of a user's machine. */
-type Place = "Store" | "Separate"
-
-const placeOf = ({ levels, nodeHooks = {} }: StateMachine["Service"]): Place | undefined => {
+const placeOf = ({ levels, nodeHooks = {} }: StateMachine["Service"]): LevelPlace | undefined => {
   if (nodeHooks.onTitanLevel !== undefined) return "Separate"
   const isStore = nodeHooks.hasFixedRules === true || nodeHooks.hosted !== undefined
   return isStore && (levels?.supported ?? 0) >= levelMin ? "Store" : undefined
@@ -50,7 +40,7 @@ type Parts = Pick<NodeBase, "machine" | "now" | "run" | "transport">
 export class MinimumLevel {
   readonly #parts: Parts
   readonly #hold: UpgradeHold
-  readonly #place: Place | undefined
+  readonly place: LevelPlace | undefined
   #isApplied: boolean
   /** The time at which the first request had to wait. */
   #requestedMs = Infinity
@@ -59,8 +49,8 @@ export class MinimumLevel {
   constructor(parts: Parts, hold: UpgradeHold) {
     this.#parts = parts
     this.#hold = hold
-    this.#place = placeOf(parts.machine)
-    this.#isApplied = this.#place === undefined
+    this.place = placeOf(parts.machine)
+    this.#isApplied = this.place === undefined
   }
 
   /** Returns true once this server has applied the entry that reaches the minimum. */
@@ -73,13 +63,7 @@ export class MinimumLevel {
   }
 
   #titanLevel(logged: number | undefined): number {
-    return this.#place === "Separate" ? Levels.ofTitan(logged) : Levels.ofMachine(logged)
-  }
-
-  /** Returns true if a peer's announcement shows that it supports less than the minimum. */
-  readonly isTooOld = ({ level, machines }: PeerSupport): boolean => {
-    if (this.#place === "Store") return level < levelMin
-    return this.#place === "Separate" && machines !== undefined && (machines[titanName] ?? 0) < levelMin
+    return this.place === "Separate" ? Levels.ofTitan(logged) : Levels.ofMachine(logged)
   }
 
   /**
@@ -93,7 +77,7 @@ export class MinimumLevel {
     return members(configuration.latest).filter((id) => {
       const level = levels.get(id)
       if (level === undefined || transport.exchange?.isSilent(id) === true) return false
-      return this.isTooOld({ level, machines: machines.get(id) })
+      return isTooOld(this.place, { level, machines: machines.get(id) })
     })
   }
 

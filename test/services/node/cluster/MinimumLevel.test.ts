@@ -5,8 +5,11 @@ import * as Struct from "effect/Struct"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
+import * as TransportMemory from "../../../../src/layers/peer/TransportMemory.ts"
+import type { OwnTransport } from "../../../../src/services/adapters/OwnLayers.ts"
 import { StateMachine } from "../../../../src/services/StateMachine.ts"
 import * as Readiness from "../../../../src/services/status/Readiness.ts"
+import { Transport } from "../../../../src/services/Transport.ts"
 import { levelMax, levelMin, levelMinAdvice } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, others } from "../../cluster.ts"
@@ -106,6 +109,27 @@ describe.each([store, counter])("a cluster of $name with data below the minimum 
       yield* whileTimePasses(write(cluster))
       assert.strictEqual(yield* levelOf(cluster, yield* leaderOf(cluster)), levelMin)
     }))
+})
+
+describe("a new cluster with a program's own transport reaches the highest level", () => {
+  const check = Effect.fnUntraced(function*(transport: OwnTransport) {
+    const cluster = yield* TestCluster.make({ size: 3, seed: 1, stateMachine: Counter.layer, transport })
+    yield* whileTimePasses(counter.write(cluster))
+    assert.strictEqual(yield* levelOf(cluster, yield* leaderOf(cluster)), levelMax)
+  })
+
+  it.effect("if the transport clones the levels, as for a worker thread", () => {
+    const cloning = Effect.map(Transport, (inner): Transport["Service"] => ({
+      ...inner,
+      useLevels: (levels) => inner.useLevels?.(structuredClone(levels))
+    }))
+    return check((_, standard) => Layer.provide(Layer.effect(Transport)(cloning), standard))
+  })
+
+  it.effect("if its network in memory doesn't store the levels", () => {
+    const network = Struct.omit(TransportMemory.makeNetwork({ seed: 1 }), ["machines", "supportedLevels"])
+    return check((id) => TransportMemory.layer({ network, id }))
+  })
 })
 
 it.effect("entries that were uncommitted when the old release stopped keep its rules", () =>
