@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
 import { resolve } from "node:path"
+import * as ZoneOffsets from "../../features/cron/ZoneOffsets.ts"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as Origin from "../../layers/storage/backups/Origin.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
@@ -81,8 +82,8 @@ const checkMovedDirectory = Effect.fnUntraced(function*(directory: string) {
 
 /** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
-  const denied = permissionProblem()
-  if (denied !== undefined) return yield* invalid(denied)
+  const problem = permissionProblem() ?? ZoneOffsets.runtimeProblem()
+  if (problem !== undefined) return yield* invalid(problem)
   const values = complete(description.values)
   yield* checkPaths(values)
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
