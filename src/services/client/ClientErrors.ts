@@ -53,7 +53,9 @@ export class NoLeader extends Schema.TaggedError<NoLeader>()("NoLeader", {
   override get message(): string {
     // If a proxy is the obstacle, the servers may well be running, so don't advise checking them.
     const isAtProxy = this.attempts.some(({ obstacle }) => obstacle === "Proxy")
-    const advice = isAtProxy ? "" : "; check that a majority of the servers is running, or all if the cluster is new"
+    const advice = isAtProxy
+      ? ""
+      : "; check that a majority of the servers is running, or all if the cluster is new; titan status shows the cause"
     return `not applied: no server that leads was found within ${this.deadlineMs} ms${inWords(this.attempts)}${advice}`
   }
 

@@ -160,8 +160,9 @@ export const describeLowLevel = ({ holders, isOldData, outdated }: NonNullable<S
   if (!isOldData) return "this server takes no requests until it has applied the entry with the cluster's feature level"
   return holders.length === 0
     ? `${problem}. A leader of this release raises the level at once. ${levelMinAdvice}`
-    : `${problem}, but upgrades are held. Take a backup, and restart ${listed(holders)} without --hold-upgrades ` +
-      "(holdUpgrades). Releases before 0.7.0 can't open the data after that"
+    : `${problem}, but upgrades are held. Take a backup with titan snapshot save FILE --consistency stale, ` +
+      `and restart ${listed(holders)} without --hold-upgrades (holdUpgrades). ` +
+      "Releases before 0.7.0 can't open the data after that"
 }
 
 const level = ({ lowLevel }: Status): ReadonlyArray<Check> =>

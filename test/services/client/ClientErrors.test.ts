@@ -10,7 +10,7 @@ describe("the message of NoLeader", () => {
     assert.strictEqual(
       messageFor("connect ECONNREFUSED", "NotListening"),
       "not applied: no server that leads was found within 500 ms; http://n1: connect ECONNREFUSED; " +
-        "check that a majority of the servers is running, or all if the cluster is new"
+        "check that a majority of the servers is running, or all if the cluster is new; titan status shows the cause"
     )
   })
 

@@ -149,3 +149,8 @@ it("reports a full store, but the server stays ready, because reads and deletes 
   )
   assert.include(Readiness.verbose("readyz", Readiness.ready(store(99))), "[+]store ok: has room")
 })
+
+it("a hold below the minimum level advises a stale backup, because the leader takes no other read", () => {
+  const advice = Readiness.describeLowLevel({ isOldData: true, holders: ["n1"], outdated: [] })
+  assert.include(advice, "titan snapshot save FILE --consistency stale, and restart n1 without --hold-upgrades")
+})
