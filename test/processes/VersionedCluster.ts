@@ -91,7 +91,7 @@ const takeSnapshot = (url: string): Effect.Effect<void> =>
     assert.isTrue(response.ok, await response.text())
   })
 
-/** Waits until the servers have compared their states at the end of their logs, and found no fault. */
+/** Waits until the servers have compared their latest states, and found no fault. */
 const assertCompared = (urls: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.map(
     eventually(survey(urls), (all) => all.every((status) => status?.comparison?.index === status?.lastLogIndex)),

@@ -16,7 +16,7 @@ const patienceMs = 60_000
 
 const pauseMs = 20
 
-/** Connects with the package of a version. A release's client has only a part of today's members. */
+/** Connects with the package of a version. A release's client lacks some of today's members. */
 export const connectAs = async (
   { directory }: Version,
   options: Parameters<typeof Current.connect>[0]

@@ -1,6 +1,6 @@
 /**
- * The release of level 1 has only Effect's `PersistedQueue`. Other processes don't load this module,
- * so that they start faster.
+ * The release of level 1 has only Effect's `PersistedQueue`. Other processes don't load this
+ * module, so that they start faster.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -2,8 +2,8 @@
  * Runs an application with a version of Titan. The variable `APPLICATION` has its name, and
  * `VERSION` the version as JSON.
  *
- * `serve` takes some flags of `titan serve`. `store URL…` stores a first batch at once, a second one
- * at SIGUSR2, and sends the tail at SIGHUP.
+ * `serve` takes some flags of `titan serve`. `store URL…` stores a first batch at once, a second
+ * one at SIGUSR2, and sends the tail at SIGHUP.
  */
 import assert from "node:assert/strict"
 import { once } from "node:events"

@@ -1,4 +1,4 @@
-/** The jobs of `shop.ts` that wait in their steps. A step's result says which version has run it. */
+/** The jobs of `shop.ts` that wait in their steps. A step's result says which version ran it. */
 import assert from "node:assert/strict"
 import type { TitanClient, WorkflowJob } from "../../../src/promise.ts"
 import type { Version } from "../releases.ts"

@@ -1,4 +1,4 @@
-/** A `Machine` beside the store. From feature level 8 on, it has idempotency keys and a consumer. */
+/** A `Machine` beside the store. From level 8 on, it has idempotency keys and a consumer. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
