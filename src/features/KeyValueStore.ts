@@ -25,7 +25,7 @@ import { defaultOf } from "../services/options/MemoryLimits.ts"
 import { StateMachine } from "../services/StateMachine.ts"
 import { databaseOf } from "../services/status/MachineStatus.ts"
 import * as ByteSize from "../support/ByteSize.ts"
-import * as ZoneOffsets from "./cron/ZoneOffsets.ts"
+import * as TemporalSupport from "../support/TemporalSupport.ts"
 import * as OldWorkers from "./queue/server/OldWorkers.ts"
 import { queues } from "./queue/server/QueueExtension.ts"
 
@@ -73,7 +73,7 @@ const wordsFor: WordsFor = (machine) => {
 
 const makeStore = (limits: Limits, context: Context.Context<never>): StateMachine["Service"] => {
   // A leader that can't compute a schedule's next time would take it for damaged, and end it.
-  const problem = ZoneOffsets.runtimeProblem()
+  const problem = TemporalSupport.problem()
   if (problem !== undefined) throw new Error(problem)
   KnownOptions.check(limits, { storeBytesMax: true, historyBytesMax: true, quotas: true }, "the store")
   const storeBytesMax = ByteSize.ofOption("storeBytesMax", limits.storeBytesMax)

@@ -3,6 +3,7 @@
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
+import * as TemporalSupport from "../../support/TemporalSupport.ts"
 
 /** A span of time with a constant offset from UTC. `toMs` is exclusive, and may be infinite. */
 export interface Stretch {
@@ -25,13 +26,6 @@ const changing = (id: string): ZoneOffsets => (fromMs) => {
   return { fromMs, toMs, offsetMs: time.offsetNanoseconds / 1e6 }
 }
 
-/** Returns a problem if Node was built without Temporal, as it is in some container images. */
-export const runtimeProblem = (): string | undefined =>
-  typeof Temporal === "undefined"
-    ? "this build of Node has no Temporal, which Titan needs for time zones; " +
-      "use a build that has it, such as the one from nodejs.org or the image node:26-slim"
-    : undefined
-
 const find = (name: string): ZoneOffsets | undefined => {
   const zone = Option.getOrUndefined(DateTime.zoneFromString(name))
   if (zone === undefined) return undefined
@@ -39,7 +33,7 @@ const find = (name: string): ZoneOffsets | undefined => {
   // `Intl` knows aliases that Temporal refuses, such as "PST", so let it resolve the name.
   const { timeZone } = new Intl.DateTimeFormat("en-US", { timeZone: zone.id }).resolvedOptions()
   if (timeZone === "UTC") return utc
-  const problem = runtimeProblem()
+  const problem = TemporalSupport.problem()
   if (problem !== undefined) throw new Error(problem)
   const instant = Temporal.Instant.fromEpochMilliseconds(0)
   return Result.getOrUndefined(Result.try(() => changing(instant.toZonedDateTimeISO(timeZone).timeZoneId)))

@@ -5,7 +5,6 @@
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
 import { resolve } from "node:path"
-import * as ZoneOffsets from "../../features/cron/ZoneOffsets.ts"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as Origin from "../../layers/storage/backups/Origin.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
@@ -13,6 +12,7 @@ import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import * as TemporalSupport from "../../support/TemporalSupport.ts"
 import * as Assembly from "../Assembly.ts"
 import * as AutomaticBackups from "../background/AutomaticBackups.ts"
 import * as ServerArchive from "../background/ServerArchive.ts"
@@ -82,7 +82,7 @@ const checkMovedDirectory = Effect.fnUntraced(function*(directory: string) {
 
 /** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
-  const problem = permissionProblem() ?? ZoneOffsets.runtimeProblem()
+  const problem = permissionProblem() ?? TemporalSupport.problem()
   if (problem !== undefined) return yield* invalid(problem)
   const values = complete(description.values)
   yield* checkPaths(values)

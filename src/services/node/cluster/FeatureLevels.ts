@@ -24,13 +24,19 @@ import { announcedVersions } from "../../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
-import type { NodeBase } from "../NodePart.ts"
 import type { Announcing } from "./LevelExchange.ts"
 import { findObstacle, type Obstacle } from "./MemberSupport.ts"
 import type { MinimumLevel } from "./MinimumLevel.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
 
 type Machine = StateMachine["Service"]
+
+interface Parts {
+  readonly id: NodeId
+  readonly machine: Machine
+  readonly transport: Announcing
+  readonly offer: (event: Event) => void
+}
 
 const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 
@@ -111,7 +117,7 @@ export class FeatureLevels {
    */
   #demanded = 0
 
-  constructor({ id, machine, offer, transport }: NodeBase, hold: UpgradeHold, minimum: MinimumLevel) {
+  constructor({ id, machine, offer, transport }: Parts, hold: UpgradeHold, minimum: MinimumLevel) {
     this.#id = id
     this.#machine = machine
     this.#transport = transport

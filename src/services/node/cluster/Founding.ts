@@ -11,7 +11,7 @@ import * as Log from "../../../domain/Log.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { commandIn } from "../../machine/encoding/EntryCommand.ts"
 import type { Status } from "../../status/NodeStatus.ts"
-import type { FeatureLevels } from "./FeatureLevels.ts"
+import type { UpgradeHold } from "./UpgradeHold.ts"
 
 const hasCommands = (log: Log.Log): boolean => {
   for (let index = log.prev.index + 1; index <= log.lastIndex; index++) {
@@ -30,7 +30,7 @@ export const isFounding = ({ commitIndex, levels, log, numbering }: NodeState): 
   && log.prev.index === log.prev.term * numbering.indicesPerTerm && !hasCommands(log)
 
 export const make = (
-  { levels }: { readonly levels: FeatureLevels }
+  { levels }: { readonly levels: { readonly hasLevels: boolean; readonly hold: UpgradeHold } }
 ): { readonly report: (state: NodeState) => Pick<Status, "isFounding"> } => ({
   // While a member holds upgrades, the leader doesn't wait for the others.
   report: (state) =>

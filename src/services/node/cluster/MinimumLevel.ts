@@ -19,8 +19,8 @@ import { isTooOld, levelMin, type LevelPlace } from "../../../support/Features.t
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { describeLowLevel } from "../../status/Readiness.ts"
-import type { NodeBase } from "../NodePart.ts"
 import * as Founding from "./Founding.ts"
+import type { Announcing } from "./LevelExchange.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
 
 /**
@@ -35,7 +35,12 @@ const placeOf = ({ levels, nodeHooks = {} }: StateMachine["Service"]): LevelPlac
   return isStore && (levels?.supported ?? 0) >= levelMin ? "Store" : undefined
 }
 
-type Parts = Pick<NodeBase, "machine" | "now" | "run" | "transport">
+interface Parts {
+  readonly machine: StateMachine["Service"]
+  readonly transport: Announcing
+  readonly now: () => number
+  readonly run: (work: Effect.Effect<void>) => void
+}
 
 export class MinimumLevel {
   readonly #parts: Parts
