@@ -36,7 +36,8 @@ export const withMap = { sourcemap: true, sourcemapExcludeSources: true }
 const builtinPrefix = "\0builtin:"
 
 /** The modules of Node that take milliseconds to load. */
-const slowModules = /^(?:child_process|crypto|dns|http|https|net|os|perf_hooks|readline|tls|v8|zlib)(?:\/|$)/
+const slowModules =
+  /^(?:child_process|crypto|dns|http|https|net|os|perf_hooks|readline|stream\/web|tls|v8|zlib)(?:\/|$)/
 
 /**
  * Loads the slow modules of Node when they are first used. TLS alone takes as long as the start of

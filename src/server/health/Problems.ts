@@ -179,7 +179,7 @@ export const problems = {
   oldRelease: {
     ...warn("servers", "server-down"),
     text: "the release of {servers} is too old for this program",
-    advice: "upgrade the servers (docs/operations/change.md#upgrade), or use the titan of their release",
+    advice: "upgrade the servers (docs/operations/change.md#upgrade), or use the client of their release",
     isOfCommand: true
   },
   refused: {
