@@ -34,11 +34,12 @@ export const serving = Effect.fnUntraced(function*(
       "/raft",
       Effect.gen(function*() {
         const request = yield* HttpServerRequest.HttpServerRequest
-        if (request.headers["upgrade"] === "silence") return yield* Effect.never
-        if (request.headers["upgrade"] !== "titan-raft") return text("strangers")
+        const protocol = request.headers["upgrade"]
+        if (protocol === "silence") return yield* Effect.never
+        if (protocol !== "titan-raft" && protocol !== "lasting") return text("strangers")
         const introduced = yield* RpcPaths.OnPeerIdentified
         introduced()
-        return text("for servers")
+        return protocol === "lasting" ? yield* Effect.never : text("for servers")
       })
     ),
     HttpRouter.add(

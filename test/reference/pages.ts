@@ -167,7 +167,8 @@ These mistakes end a command with exit code 2 before it does anything:
 - an empty variable, unless it is a list: unset it instead
 - a data directory, backup directory or archive whose path is in quotes, has a space or a comment at its end, begins with a space, \`~\` or \`$\`, or looks like a mistyped URL. It would become a folder in the wrong place. If a folder really has such a name, write it as \`./NAME/\`
 - no data directory for a server, unless \`./titan-data\` exists. Only \`titan\` without arguments creates that folder, because a release that runs in a new working directory would start empty
-- a variable that looks like a misspelling of an unset setting that protects the data
+- a variable that looks like a misspelling of \`TITAN_CONFIG\`, or of an unset setting that protects the data
+- a server's tokens file as \`TITAN_TOKEN\` or \`--token-file\`, which are for the token of a client
 - settings that do not work together: the error names both with their values and origins
 
 Any other variable \`TITAN_…\` that is not a setting causes only a warning, on stderr or in the log of a server, because programs may share an environment. Variables that Kubernetes sets for a service named

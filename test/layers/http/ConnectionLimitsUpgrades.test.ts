@@ -62,32 +62,40 @@ describe("a connection with a request for another protocol", () => {
     "by a route": [upgrade("/quick", "foo"), /quick$/],
     "at /raft": [upgrade("/raft", "foo"), /strangers$/],
     "at /raft, though its caller is known": [upgrade("/raft", "titan-raft"), /for servers$/],
-    "at /rpc": [upgrade("/rpc", "foo"), /for clients$/],
-    "before any route is asked": [upgrade("/raft", "early"), /^HTTP\/1.1 411 /]
+    "at /rpc": [upgrade("/rpc", "foo"), /for clients$/]
   } as const
   for (const [where, [request, answer]] of Object.entries(answered)) {
-    it.live(`gives its place back when it is answered ${where}, whatever its client does then`, () =>
+    it.live(`gives its place back when it is answered ${where}, although its client stays`, () =>
       Effect.gen(function*() {
-        const { connections, time, url } = yield* serving({}, answeringEarly)
-        const leaving = yield* connect(url)
+        const { connections, url } = yield* serving({}, answeringEarly)
         const staying = yield* connectForGood(url)
-        for (const end of [leaving, staying]) {
-          end.say(request)
-          yield* until("it is answered", () => answer.test(end.heard()))
-          end.say("x".repeat(100))
-        }
-        yield* until("who left is gone", () => {
-          connections.sweep()
-          return leaving.isClosed() && total(connections) === 1
-        })
-        time.nowMs = 1999
-        connections.sweep()
-        assert.strictEqual(total(connections), 1)
-        time.nowMs = 4000
-        connections.sweep()
-        yield* until("who stayed is gone, too", () => total(connections) === 0)
+        staying.say(request)
+        yield* until("it is answered", () => answer.test(staying.heard()))
+        yield* until("its place is free", () => total(connections) === 0)
       }))
   }
+
+  it.live("gives its place back when it is answered before any route is asked, whatever its client does then", () =>
+    Effect.gen(function*() {
+      const { connections, time, url } = yield* serving({}, answeringEarly)
+      const leaving = yield* connect(url)
+      const staying = yield* connectForGood(url)
+      for (const end of [leaving, staying]) {
+        end.say(upgrade("/raft", "early"))
+        yield* until("it is answered", () => end.heard().startsWith("HTTP/1.1 411 "))
+        end.say("x".repeat(100))
+      }
+      yield* until("who left is gone", () => {
+        connections.sweep()
+        return leaving.isClosed() && total(connections) === 1
+      })
+      time.nowMs = 1999
+      connections.sweep()
+      assert.strictEqual(total(connections), 1)
+      time.nowMs = 4000
+      connections.sweep()
+      yield* until("who stayed is gone, too", () => total(connections) === 0)
+    }))
 
   it.live("is closed if the request never ends", () =>
     Effect.gen(function*() {
@@ -116,9 +124,9 @@ describe("a caller at /raft", () => {
       const { connections, time, url } = yield* serving({ surplusMs: 0 })
       const known = yield* connectForGood(url)
       const unknown = yield* connectForGood(url)
-      known.say(upgrade("/raft", "titan-raft"))
+      known.say(upgrade("/raft", "lasting"))
       yield* until("it is known", () => connections.counts.peer === 1)
-      unknown.say(upgrade("/raft", "foo"))
+      unknown.say(upgrade("/raft", "silence"))
       yield* until("another one is not", () => connections.counts.surplus === 1)
       assert.deepInclude(connections.counts, { client: 0, surplus: 1, peer: 1, refused: 0 })
       time.nowMs = 10_000

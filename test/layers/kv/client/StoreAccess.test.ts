@@ -21,12 +21,13 @@ describe("a range", () => {
       assert.deepStrictEqual((yield* TestCluster.whileTimePasses(Fiber.join(range))).items, [])
     }))
 
-  it.effect("says what is missing if one server has never started", () =>
+  it.effect("is answered although one server has never started", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
       yield* cluster.crash("n3")
       const store = KeyValueClient.make(cluster.client)
-      const error = yield* TestCluster.whileTimePasses(Effect.flip(store.range("a")))
-      assert.match(error.message, /^not applied: .* run titan status/)
+      yield* TestCluster.whileTimePasses(store.put("a", "1"))
+      const { items } = yield* TestCluster.whileTimePasses(store.range("a"))
+      assert.deepStrictEqual(items.map(({ key }) => key), ["a"])
     }))
 })
