@@ -29,12 +29,14 @@ interface Origin {
   readonly isHeld?: boolean
   /** If true, the two servers without the uncommitted write start first. */
   readonly losesTail?: boolean
+  /** If true, the release can't save a backup, because only its store has that route. */
+  readonly lacksBackups?: boolean
 }
 
 const origins: ReadonlyArray<Origin> = [
   ...releases.map((release) => ({ application: shop, release })),
   { application: shop, release: releaseOf(6), isHeld: true, losesTail: true },
-  { application: journal, release: releaseOf(1) },
+  { application: journal, release: releaseOf(1), lacksBackups: true },
   { application: journal, release: releaseOf(8), isHeld: true },
   { application: journal, release: releaseOf(5), losesTail: true },
   { application: till, release: releaseOf(8) }
@@ -61,7 +63,8 @@ const untilArchived = (urls: ReadonlyArray<string>) =>
   )
 
 /** Lets the release store its data, and kills all its processes. */
-const store = Effect.fnUntraced(function*({ application, isHeld = false, release }: Origin, folder: string) {
+const store = Effect.fnUntraced(function*(origin: Origin, folder: string) {
+  const { application, isHeld = false, lacksBackups = false, release } = origin
   const last = isHeld ? latest : release
   yield* Effect.forEach([release, last], build)
   const archive = release.level >= 5 ? join(folder, "archive") : undefined
@@ -92,8 +95,8 @@ const store = Effect.fnUntraced(function*({ application, isHeld = false, release
   client.process.kill("SIGUSR2")
   const receipts = [first, yield* receiptOf("second")]
   const urls = cluster.urls.filter((_, i) => i !== absent)
-  const backup = join(folder, "backup.snapshot")
-  yield* saveBackup(cluster.urls[leader] ?? "", backup)
+  const backup = lacksBackups ? undefined : join(folder, "backup.snapshot")
+  if (backup !== undefined) yield* saveBackup(cluster.urls[leader] ?? "", backup)
   if (archive !== undefined) yield* untilArchived(urls)
   yield* reachLevel(urls, application.levelOf(release))
 
@@ -124,7 +127,7 @@ const open = Effect.fnUntraced(function*(origin: Origin) {
     yield* check(what, { endpoints: [url], hasTail, isRestored: true })
   }, Effect.scoped)
 
-  yield* checkRestored("the backup", backup, false)
+  if (backup !== undefined) yield* checkRestored("the backup", backup, false)
   if (archive !== undefined) yield* checkRestored("the archive", archive, false)
 
   // The absent member has the shortest log, so the other server leads.

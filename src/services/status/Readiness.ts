@@ -109,8 +109,11 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
  * have been removed while it was down, because peers of earlier versions refuse a removed server
  * without saying why.
  */
-export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
+export const refusalAdvice = ({ id, lastLogIndex, lowLevel, peers }: Status): string => {
   if (!peers.some(({ problem }) => problem === "Unwanted")) return ""
+  if (lowLevel?.isOldData === true) {
+    return `. Its log has the reason. Its data is below feature level ${levelMin}, so the others may run an older release. ${levelMinAdvice}`
+  }
   // A server without entries has never been a member, so it can't have been removed.
   return lastLogIndex === 0
     ? ". The lines \"a peer refused this server\" in its log have the reason. All servers of a new cluster need the same list of peers, and each its own id from that list"

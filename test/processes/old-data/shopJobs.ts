@@ -72,7 +72,7 @@ export const checkStates = async (titan: TitanClient, batch: string, { level }: 
   assert.match((await queue.get("failed"))?.error ?? "", /it fails/)
 }
 
-const finishJobs = async (titan: TitanClient, batch: string): Promise<void> => {
+const finishJobs = async (titan: TitanClient, batch: string, level: number): Promise<void> => {
   const queue = titan.queue<string, string>(batch)
   await until(async () => (await queue.get("running"))?.state !== "running")
   // The lost worker has used the only attempt of the running job.
@@ -82,8 +82,10 @@ const finishJobs = async (titan: TitanClient, batch: string): Promise<void> => {
     ran.push(id)
     return `new ${id}`
   })
-  const results = await Promise.all(ids.map((id) => queue.result(id)))
-  assert.deepEqual(results, ids.map((id) => `${id === "completed" ? "old" : "new"} ${id}`))
+  // At level 2, a lease keeps a completed job, and the caller has revoked all leases.
+  const kept = ids.filter((id) => level > 2 || id !== "completed")
+  const results = await Promise.all(kept.map((id) => queue.result(id)))
+  assert.deepEqual(results, kept.map((id) => `${id === "completed" ? "old" : "new"} ${id}`))
   assert.equal(ran[0], "urgent")
   assert.equal(ran.length, ids.length - 1)
 }
@@ -97,6 +99,6 @@ const finishFlow = async (titan: TitanClient, batch: string): Promise<void> => {
 
 export const finish = async (titan: TitanClient, batch: string, { level }: Version): Promise<void> => {
   if (level === 1) assert.equal(await new Promise((resolve) => void titan.queue(batch).work(resolve)), "offered")
-  if (level >= 2) await finishJobs(titan, batch)
+  if (level >= 2) await finishJobs(titan, batch, level)
   if (level >= 3) await finishFlow(titan, batch)
 }
