@@ -140,7 +140,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "FL2d",
     rule: "levels",
-    bug: "the leader raises the level above that of a member which an own transport lets in",
+    bug: "the leader raises the level although a custom transport has connected an outdated member",
     file: "src/services/node/cluster/MinimumLevel.ts",
     find: "this.#outdated(state).length > 0",
     replace: "this.#outdated(state).length < 0",

@@ -17,7 +17,7 @@ const isNamed = (module: string, name: string, value: unknown): boolean =>
   has(String.raw`${module}\.${name}`) || (typeof value === "function" && /^[A-Z]/.test(name) && has(name))
 
 describe("a page or an example names every exported value; describe a new one in docs/reference/modules.md", () => {
-  it("of the namespaces", () => {
+  it("every value in a namespace is named", () => {
     assertNone(
       Object.entries({ ...Titan, ...Testing }).flatMap(([module, values]) =>
         Object.entries(values).filter(([name, value]) => !isNamed(module, name, value)).map(([name]) =>
@@ -27,7 +27,7 @@ describe("a page or an example names every exported value; describe a new one in
     )
   })
 
-  it("of the entry points without Effect", () => {
+  it("every value of an entry point without Effect is named", () => {
     const values = publicModules().filter((file) => file.startsWith("src/promise")).flatMap(exportsOf)
       .filter(({ isType }) => !isType).map(({ name }) => name)
     assert.include(values, "connect")

@@ -23,7 +23,8 @@ const levelOfLastRelease = 9
 /**
  * Refuses a store of 0.7.0 below `levelMin`, because it ignores some options of jobs. Later
  * releases take no requests there. Level 0 passes, because a new cluster begins with it, and it
- * refuses all commands of queues. Without the store, `level` is that of the user's machine.
+ * refuses all commands of queues. On a server without the store, `level` belongs to the user's
+ * machine.
  */
 const refuseLowLevel = (status: ServerStatus): Effect.Effect<void, Unreachable> => {
   const { id, level = 0, supportedLevels, titanLevel, upgradesHeldBy = [], version } = status

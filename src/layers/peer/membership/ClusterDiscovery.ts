@@ -141,7 +141,7 @@ export class ClusterDiscovery {
     return Effect.raceFirst(checked, Deferred.await(this.#searchEnded))
   }
 
-  /** True if the `FoundingCheck` has found nothing, or there is none. */
+  /** True if this server has no `FoundingCheck`, or has passed it. */
   get mayFound(): boolean {
     return this.#check === "Passed"
   }

@@ -20,7 +20,7 @@ const clientOf = (release: string) => {
   return RaftClient.make({ endpoints: ["n1"], sessions: false }, connect)
 }
 
-/** Checks a server whose status is that of a store of 0.7.0, except for `fields`. */
+/** Checks a store of 0.7.0. `fields` replaces parts of its status. */
 const checkServer = (fields: Partial<ServerStatus>) => {
   const { status } = ofNode(FakeNode.make().service, () => undefined)
   const ofRelease = { id: "n1", version: "0.7.0", supportedLevels: { n1: 9 }, ...fields }
