@@ -46,10 +46,17 @@ const findClass = (ast: SchemaAST.AST): Function | undefined => {
     asked.push(this)
     return false
   }
-  const bases = [Data.Class, Error].filter((base) => !Object.hasOwn(base, Symbol.hasInstance))
-  for (const base of bases) Reflect.defineProperty(base, Symbol.hasInstance, { value, configurable: true })
+  // A base may have its own method already. Workflows give `Error` one (`ClassTests.ts`).
+  const bases = [Data.Class, Error].map((base) => ({
+    base,
+    own: Object.getOwnPropertyDescriptor(base, Symbol.hasInstance)
+  }))
+  for (const { base } of bases) Reflect.defineProperty(base, Symbol.hasInstance, { value, configurable: true })
   const test = Result.try(() => is({}))
-  for (const base of bases) Reflect.deleteProperty(base, Symbol.hasInstance)
+  for (const { base, own } of bases) {
+    if (own === undefined) Reflect.deleteProperty(base, Symbol.hasInstance)
+    else Reflect.defineProperty(base, Symbol.hasInstance, own)
+  }
   return Result.isSuccess(test) ? asked[0] : undefined
 }
 

@@ -3,6 +3,7 @@ import * as Aead from "effect/crypto/Aead"
 import * as Hash from "effect/Hash"
 import * as HashSet from "effect/HashSet"
 import * as Schema from "effect/Schema"
+import * as ClassTests from "../../../../src/features/queue/client/steps/records/ClassTests.ts"
 import { ordered, unordered } from "../../../../src/services/machine/encoding/StateEncoding.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import * as UnstableKeys from "../../../../src/services/machine/state/UnstableKeys.ts"
@@ -26,6 +27,14 @@ it("a key is unstable if any part is an instance without a hash of its own", () 
   }
   assert.isFalse(isCertain(Schema.instanceOf(AbortController)))
   assert.instanceOf(new Seat({ n: 1 }), Seat)
+})
+
+it("an error class is found as a key after a workflow has begun to watch instanceof", () => {
+  ClassTests.watch(new Error("copy"), { value: { type: "object", classes: ["Unlisted"] } } as never, [], () => {})
+  const watching = Error[Symbol.hasInstance]
+  class Late extends Schema.TaggedError<Late>()("Late", {}) {}
+  assert.isTrue(isCertain(Late))
+  assert.strictEqual(Error[Symbol.hasInstance], watching)
 })
 
 it("headers, cookies, defects and cryptographic keys are unstable, but other JSON is not", () => {
