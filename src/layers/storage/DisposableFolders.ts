@@ -1,7 +1,7 @@
 /** Keeps data out of folders that build tools and package managers delete. */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { existsSync, readdirSync, realpathSync, statSync } from "node:fs"
+import { existsSync, readdirSync, realpathSync } from "node:fs"
 import { tmpdir } from "node:os"
 import * as Path from "node:path"
 import { StorageError } from "../../services/Storage.ts"
@@ -14,6 +14,7 @@ const toolNames: ReadonlySet<string> = new Set([
   ".angular",
   ".astro",
   ".aws-sam",
+  ".cache",
   ".docusaurus",
   ".expo",
   ".netlify",
@@ -35,17 +36,14 @@ const toolNames: ReadonlySet<string> = new Set([
 ])
 
 /** Folder names that belong to tools if they are beside a `package.json`. */
-const packageNames: ReadonlySet<string> = new Set([".cache", "build", "dist", "out"])
+const packageNames: ReadonlySet<string> = new Set(["build", "dist", "out"])
 
-type Risk = "Certain" | "Possible"
-
-const riskOf = (folder: string): Risk | undefined => {
+const isDisposable = (folder: string): boolean => {
   const name = Path.basename(folder)
   const has = (...parts: ReadonlyArray<string>): boolean => existsSync(Path.join(folder, ...parts))
   // Recognize the build folder of Next.js by these two files, because its name can be configured.
-  if (toolNames.has(name) || (has("BUILD_ID") && has("required-server-files.json"))) return "Certain"
-  if (packageNames.has(name) && has("..", "package.json")) return "Certain"
-  return name === ".cache" ? "Possible" : undefined
+  if (toolNames.has(name) || (has("BUILD_ID") && has("required-server-files.json"))) return true
+  return packageNames.has(name) && has("..", "package.json")
 }
 
 /** Returns `path` and the folders above it, the outermost first. */
@@ -63,11 +61,8 @@ const real = (path: string): string => {
 
 export const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
 
-const deviceOf = (path: string): number => statSync(existingPart(path)).dev
-
 interface Found {
   readonly folder: string
-  readonly risk: Risk
   /** The path of the data's directory, with symbolic links resolved. */
   readonly path: string
 }
@@ -75,19 +70,15 @@ interface Found {
 const search = (given: string): Found | undefined => {
   const path = real(given)
   const temporary = real(Path.resolve(tmpdir()))
-  const found = [...ancestry(path), ...ancestry(given)].flatMap((folder): ReadonlyArray<Found> => {
-    const risk = riskOf(folder)
+  const folder = [...ancestry(path), ...ancestry(given)].find((folder) => {
     // Compare real paths. The data is safe if a link leads out of the folder, and the folder may
     // itself be a link.
-    if (risk === undefined || !isWithin(real(folder), path)) return []
+    if (!isDisposable(folder) || !isWithin(real(folder), path)) return false
     // Allow data in the system's temporary folder, even if that lies inside `folder`. Some test
     // runners put the temporary folder into a cache folder.
-    if (isWithin(temporary, path) && isWithin(real(folder), temporary)) return []
-    // If the data directory is on another device than `folder`, warn instead of refusing. A volume
-    // that is mounted there usually belongs to a container, in which no build runs.
-    return [{ folder, path, risk: deviceOf(folder) === deviceOf(path) ? risk : "Possible" }]
+    return !isWithin(temporary, path) || !isWithin(real(folder), temporary)
   })
-  return found.find(({ risk }) => risk === "Certain") ?? found[0]
+  return folder === undefined ? undefined : { folder, path }
 }
 
 /** Returns `undefined` for a path that can't be examined; opening it later reports the error. */
@@ -109,9 +100,6 @@ const namesIn = (directory: string): ReadonlyArray<string> => {
 
 export const hasLog = (directory: string): boolean => namesIn(directory).some(isSegmentName)
 
-const describe = ({ folder, path, risk }: Found): string =>
-  `${path} is in ${folder}, which builds or installations ${risk === "Certain" ? "delete" : "may delete"}`
-
 const betterPath = ({ folder, path }: Found): string => {
   const name = Path.basename(path)
   return Path.join(Path.dirname(folder), "data", name === "data" || path === real(folder) ? "" : name)
@@ -124,14 +112,15 @@ const unused = (path: string, number = 1): string => {
 }
 
 /**
- * Returns an error message if `directory` is in a folder that tools certainly delete. `setting` is
- * the option that the message names.
+ * Returns an error message if `directory` is in a folder that tools delete. `setting` is the option
+ * that the message names.
  */
 export const problem = (directory: string, setting: string): string | undefined => {
   const found = find(directory)
-  if (found?.risk !== "Certain") return undefined
+  if (found === undefined) return undefined
   const relative = Path.isAbsolute(directory) ? "" : ` A relative path begins at ${process.cwd()}.`
-  const danger = `${setting}: ${describe(found)} with all data.${relative}`
+  const danger =
+    `${setting}: ${found.path} is in ${found.folder}, which builds or installations delete with all data.${relative}`
   if (namesIn(directory).length === 0) {
     return `${danger} Nothing was created. Give an absolute path outside of that folder, such as ${betterPath(found)}`
   }
@@ -139,17 +128,6 @@ export const problem = (directory: string, setting: string): string | undefined 
   const move = `mkdir -p ${shellWord(Path.dirname(target))} && mv ${shellWord(found.path)} ${shellWord(target)}`
   return `${danger} Nothing was changed. Move it while no server uses it, and give its new path: ${move}`
 }
-
-/** Warns if tools may delete `directory`. */
-export const warn = (directory: string): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    const found = find(directory)
-    return found === undefined ? Effect.void : Effect.logWarning(
-      `${describe(found)} with all data: stop the server, move the directory to a place such as ${
-        betterPath(found)
-      }, and give the server that absolute path`
-    )
-  })
 
 /**
  * True while a restore or a recovery writes files that it later moves into place. `check` then does
@@ -159,10 +137,9 @@ export const IsStaging: Context.Reference<boolean> = Context.Reference("titan/la
   defaultValue: () => false
 })
 
-/** Fails if the function `problem` rejects `directory`. Otherwise warns if tools may delete it. */
+/** Fails if the function `problem` rejects `directory`. */
 export const check = Effect.fnUntraced(function*(directory: string): Effect.fn.Return<void, StorageError> {
   if (yield* IsStaging) return
   const message = problem(directory, "directory")
   if (message !== undefined) return yield* new StorageError({ reason: "Failed", path: directory, message })
-  yield* warn(directory)
 })

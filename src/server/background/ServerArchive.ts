@@ -28,8 +28,6 @@ export interface Options {
   readonly keepMs: number
   /** Present if the server was restored from an archive. */
   readonly origin?: Origin | undefined
-  /** Present if the archive is a directory. */
-  readonly directory?: string | undefined
 }
 
 interface Uploading {
@@ -55,10 +53,9 @@ const locate = Effect.fnUntraced(function*(location: string, values: Complete, n
   const ArchiveLocation = yield* Effect.promise(() => import("../../features/archive/places/ArchiveLocation.ts"))
   const problem = ArchiveLocation.problem(location, process.env)
   if (problem !== undefined) return yield* invalid(`${name("archive")}: ${problem}`)
-  const directory = /^\s*s3:/i.test(location) ? undefined : location
-  const misplaced = directory && placeProblem("archive", values, name)
+  const misplaced = /^\s*s3:/i.test(location) ? undefined : placeProblem("archive", values, name)
   if (misplaced !== undefined) return yield* invalid(misplaced)
-  return { layer: ArchiveLocation.layer(location, process.env, { dataDirectory: values.directory }), directory }
+  return ArchiveLocation.layer(location, process.env, { dataDirectory: values.directory })
 })
 
 /**
@@ -72,17 +69,17 @@ export const parse = Effect.fnUntraced(function*(
   name: Name
 ): Effect.fn.Return<Options | undefined, SettingsError> {
   const { archive, archiveKeep } = values
-  const place = own === undefined
+  const layer = own === undefined
     ? archive === undefined ? undefined : yield* locate(archive, values, name)
-    : { layer: checked(own) }
-  if (place === undefined) {
+    : checked(own)
+  if (layer === undefined) {
     // Without an archive, `archiveKeep` has no effect, so refuse it. Accept its default value,
     // because the output of --print-config lists the default, and must work as a settings file.
     if (archiveKeep === complete({}).archiveKeep) return undefined
     return yield* invalid(`${name("archiveKeep")} needs ${name("archive")}, a directory or s3://BUCKET/PREFIX`)
   }
   const keepMs = Durations.toMs(archiveKeep)
-  if (keepMs >= keepMsMin && Number.isFinite(keepMs)) return { ...place, keepMs }
+  if (keepMs >= keepMsMin && Number.isFinite(keepMs)) return { layer, keepMs }
   return yield* invalid(`${name("archiveKeep")} ${archiveKeep}: expected a duration of at least 1h, such as 12h or 30d`)
 })
 

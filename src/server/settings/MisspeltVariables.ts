@@ -27,7 +27,7 @@ const protecting: ReadonlyArray<Key> = [
 /** Words that show the setting which a name means, although the rest of the name differs. */
 const keywords: ReadonlyArray<readonly [pattern: RegExp, meant: string]> = [
   [/BACKUP|^SNAPSHOTS?_?(?:DIR|PATH)/, "BACKUP_DIR"],
-  [/ARCHIV/, "ARCHIVE"],
+  [/ARCHIV|BUCKET|^S3/, "ARCHIVE"],
   [/TOKENS|^(?:TOKEN|AUTH)_?(?:FILES?|PATH)$/, "TOKENS"],
   [/^JOIN/, "JOIN"],
   [/^(?:CONF(?:I?G)?|SETTINGS)(?:_?(?:FILE|PATH))?$/, "CONFIG"]

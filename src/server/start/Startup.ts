@@ -137,9 +137,6 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
   const mayBegin = isNew && !isToBeAdded && cluster.begins._tag === "Bootstrap"
   // A developer starts from scratch with the same archive again and again.
   const asksArchive = mayBegin && archive !== undefined && !DevelopmentAdvice.isOwnData(directory)
-  for (const kept of [backups?.directory, archive?.directory]) {
-    if (kept !== undefined) yield* DisposableFolders.warn(kept)
-  }
   const composition = {
     cluster,
     clusterId,

@@ -11,7 +11,6 @@ import { serve } from "../../../src/promise.ts"
 import { runHere } from "../../cli/titan.ts"
 import { entriesOf, reopen, session, writeOf } from "../../contracts/storage.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
-import { warnings } from "../warnings.ts"
 
 /** Creates a package with these files. */
 const project = Effect.fnUntraced(function*(...files: ReadonlyArray<string>) {
@@ -24,9 +23,8 @@ const project = Effect.fnUntraced(function*(...files: ReadonlyArray<string>) {
 })
 
 const verdictOn = Effect.fnUntraced(function*(directory: string) {
-  const { lines, logged } = warnings()
-  const checked = yield* Effect.result(logged(DisposableFolders.check(directory)))
-  return checked._tag === "Failure" ? "refused" : lines.length > 0 ? "warned" : "accepted"
+  const checked = yield* Effect.result(DisposableFolders.check(directory))
+  return checked._tag === "Failure" ? "refused" : "accepted"
 })
 
 const layerOf = (directory: string) =>
@@ -43,7 +41,7 @@ describe("a new data directory", () => {
       ["dist/data", "refused"],
       ["build/data", "refused"],
       ["out", "refused"],
-      ["home/.cache/titan", "warned"],
+      ["home/.cache/titan", "refused"],
       ["srv/dist/data", "accepted"],
       [".next-data/web1", "accepted"],
       [".next/../data", "accepted"]

@@ -17,6 +17,7 @@ describe("a variable that is no setting", () => {
     ["TITAN_BACKUPDIR", "TITAN_BACKUP_DIR"],
     ["TITAN_BACKUPS", "TITAN_BACKUP_DIR"],
     ["TITAN_ARCHIVE_URL", "TITAN_ARCHIVE"],
+    ["TITAN_S3_BUCKET", "TITAN_ARCHIVE"],
     ["TITAN_PEER", "TITAN_PEERS"],
     ["TITAN_JOINS", "TITAN_JOIN"],
     ["TITAN_JOIN_URL", "TITAN_JOIN"],
