@@ -140,8 +140,8 @@ export const findNotStoring = (answers: ClusterAnswers): ReadonlyArray<Found> =>
 
 /**
  * Returns true if a server can count toward a majority. The leader normally reports which servers
- * don't store entries, but the leader may not answer. So a server is
- * also ruled out if its own status shows a full disk and a log that is behind.
+ * don't store entries, but the leader may not answer. So a server is also ruled out if its own
+ * status shows a full disk and a log that is behind.
  */
 const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
   isUp(answers, one) && isStoring(answers.leader, one.id) && !isRemoved(answeredStatus(one)) &&

@@ -40,8 +40,9 @@ export const missingRoleText = (
 ): string => {
   const text = `this needs a token with the role ${needed}`
   if (part === undefined) return text
-  const isAboutRights = part !== foreignLeasePart
-  return `${text} for ${part}${isAboutRights ? "; check the token's rights in the servers' tokens file" : ""}`
+  return `${text} for ${part}${
+    part !== foreignLeasePart ? "; check the token's rights in the servers' tokens file" : ""
+  }`
 }
 
 /**

@@ -156,7 +156,7 @@ const watching = (
   const watch = Stream.suspend(() =>
     replica.watches.watch(request, clusterId, () => replica.revision, timelineStart?.())
   )
-  const begun = request.clusterId === undefined ? timeline?.(false) : undefined
+  const begun = request.clusterId === undefined ? timeline?.() : undefined
   return begun === undefined ? watch : Stream.concat(Stream.drain(begun), watch)
 }
 

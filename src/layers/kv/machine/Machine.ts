@@ -1,8 +1,8 @@
 /**
  * The state machine of the key-value store, which takes commands and queries as bytes. It speaks
- * two protocols. The fast path (here also "old" or "text") has only simple
- * operations on text keys. The full path, the protocol of the *coordination store* (here also
- * "new"), adds transactions, leases and watches, and needs feature level 1.
+ * two protocols. The fast path (here also "old" or "text") has only simple operations on text keys.
+ * The full path, the protocol of the *coordination store* (here also "new"), adds transactions,
+ * leases and watches, and needs feature level 1.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -201,9 +201,9 @@ export interface SubscriptionContext {
    * Returns a stream with which a subscription waits for the cluster's timeline (see `Timelines`).
    * It ends when the timeline has begun in the state of this server, or when it can't begin until a
    * member is upgraded. If it has to wait, it first emits an empty message, so that the client
-   * learns that its subscription is open. Nodes always provide it, and ignore `isNeeded`.
+   * learns that its subscription is open. Nodes always provide it.
    */
-  readonly timeline?: (isNeeded?: boolean) => Stream.Stream<Uint8Array>
+  readonly timeline?: () => Stream.Stream<Uint8Array>
   /**
    * Returns the index at which the cluster's timeline began, or 0 if it has not begun. Machines
    * beside the store get it.
