@@ -157,7 +157,7 @@ describe("three servers with a database", () => {
   )
 
   it.live(
-    "end a statement that never ends, also with a forged proof, and answer a put meanwhile",
+    "end a statement that never ends, refuse one with a forged proof, and answer a put meanwhile",
     () =>
       Effect.gen(function*() {
         const limited = { TITAN_DATABASES: "shop", TITAN_STATEMENT_MS_MAX: "1000" }
@@ -173,7 +173,7 @@ describe("three servers with a database", () => {
           Effect.promise(async () => (await fetch(`${url}/v1/sql/shop`, request)).json()),
           Context.get(context, KeyValueClient.KeyValueClient).put("is", "up")
         ], { concurrency: 3 })
-        assert.include(replies.decode(reply), { _tag: "Failed", reason: "TimeLimit" })
+        assert.include(replies.decode(reply), { _tag: "Failed", reason: "Refused" })
         assert.include(answer, { reason: "TimeLimit", outcome: "not-applied" })
         yield* Effect.andThen(orders(1), check(cluster.nodes))
       }),
