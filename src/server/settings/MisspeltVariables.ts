@@ -7,6 +7,7 @@ import { existsSync } from "node:fs"
 import { nearest } from "../../support/KnownOptions.ts"
 import { type Key, keys } from "./ServerSettings.ts"
 import { variable } from "./SettingNames.ts"
+import { isFromTitan, isOfKubernetes } from "./VariableName.ts"
 
 const prefix = "TITAN_"
 
@@ -35,20 +36,6 @@ const keywords: ReadonlyArray<readonly [pattern: RegExp, meant: string]> = [
 
 /** Variables with the token of a client resemble `TITAN_TOKENS`. */
 const isOfClient = (name: string): boolean => /^TITAN_TOKEN(?:$|_(?!FILES$|PATH$))/.test(name)
-
-/**
- * Recognizes the variables that Titan sets for the commands that it runs. Such a command may call
- * `titan`, which must not report them as unknown settings.
- */
-export const isFromTitan = (name: string): boolean => /^TITAN_(?:WATCH|LOCK|CRON|JOB|DEV)_/.test(name)
-
-/**
- * Recognizes the variables that Kubernetes adds to every container if a service is called `titan`
- * or `titan-…`. They begin with `TITAN_`, but must not be reported as unknown settings.
- */
-export const isOfKubernetes = (name: string, value: string): boolean =>
-  /_SERVICE_HOST$|_SERVICE_PORT(_[A-Z0-9_]+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/.test(name) ||
-  (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value))
 
 /** Returns the variables of the settings that `name` resembles, if it is no setting itself. */
 const meantBy = (name: string): ReadonlyArray<string> => {
