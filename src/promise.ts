@@ -139,8 +139,8 @@ export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, Asy
   /**
    * Returns a client of a state machine that the servers run beside the store, such as
    * `titan.machine("orders").propose({ item: "tea" })`. On a client from `connect`, pass the
-   * machine's definition as the second argument. Without a definition, the servers treat each
-   * request as one for the oldest version of the machine's definition.
+   * machine's definition as the second argument. Without it, the servers refuse a command
+   * that the machine's versions would read differently.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string, machine?: M) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */

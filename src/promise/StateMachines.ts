@@ -93,11 +93,14 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
 
 /**
- * Returns this program's own definition of the machine if its version is 2 or higher. Version 1
- * needs none, because a client without a definition uses version 1.
+ * Returns the definition that this program's own server has, for a client that was given none.
+ * Returns `undefined` for version 1, which needs none.
  */
-const findUpgraded = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
-  (served?.[name]?.version ?? 1) > 1 ? served?.[name] : undefined
+const definitionIn = (served: Served, name: string): PlainMachine.PlainMachine | "UnknownVersion" | undefined => {
+  const machine = served !== undefined && Object.hasOwn(served, name) ? served[name] : undefined
+  if (machine === undefined) return "UnknownVersion"
+  return (machine.version ?? 1) > 1 ? machine : undefined
+}
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
@@ -117,7 +120,7 @@ export const make = (
     }
     const problem = definition === undefined ? undefined : PlainMachine.problem(definition)
     if (problem !== undefined) throw forCaller(new SettingsError({ message: `machine ${name}: ${problem}` }))
-    const used = definition ?? findUpgraded(served, name) as M | undefined
+    const used = definition ?? definitionIn(served, name) as M | "UnknownVersion" | undefined
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)
     const machine = Effect.map(

@@ -15,6 +15,8 @@ import type { OtherCluster } from "../layers/peer/connections/PeerInbox.ts"
 import { lostDataAdvice } from "../layers/peer/LostData.ts"
 import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
 import * as RestoredId from "../layers/wire/RestoredId.ts"
+import * as HiddenMachines from "../services/machine/decorators/HiddenMachines.ts"
+import { adopted } from "../services/machine/decorators/WrappedMachine.ts"
 import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
 import { ProgramTracer } from "../services/observation/ServerSpans.ts"
 import * as Spans from "../services/observation/Spans.ts"
@@ -212,6 +214,7 @@ export const layer = <A, E>(
     }
     const sql = yield* SqlDatabases.open(prepared.composition)
     const beside = { ...machines, ...sql.machines }
+    const machineLayer = machine === undefined ? ServerLayer.store(prepared.composition, beside) : Layer.fresh(machine)
     const fiber = yield* Effect.fiber
     const tracer = fiber.cache.tracerEnabled ? Spans.tracerOf(fiber) ?? OpenTelemetry.registered() : undefined
     const requests = new OpenRequests()
@@ -223,7 +226,7 @@ export const layer = <A, E>(
         Layer.provideMerge(Layer.fresh(clients)),
         Layer.provideMerge(client(prepared, { ...options, token: given.token }, sql)),
         Layer.provideMerge(ServerLayer.node(composition, verifying)),
-        Layer.provide(machine === undefined ? ServerLayer.store(prepared.composition, beside) : Layer.fresh(machine)),
+        Layer.provide(HiddenMachines.refusing(machineLayer, adopted)),
         Layer.provide([names, sql.local, Layer.succeed(ProgramTracer, tracer)])
       )).pipe(
         Layer.catch((error) =>

@@ -1,6 +1,7 @@
 /** Servers with state machines beside the store: restarts, backups, and other programs. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { join } from "node:path"
@@ -61,3 +62,17 @@ describe("a server with the store and other state machines", () => {
       )
     }).pipe(quietly), { tags: "slow" })
 })
+
+it.live("a server refuses to start if a wrapper hides one of its machines", () =>
+  Effect.gen(function*() {
+    const hiding = Effect.map(StateMachine.StateMachine, (machine): StateMachine.Service => ({
+      apply: (commands) => machine.apply(commands),
+      query: (query) => Effect.suspend(() => machine.query(query)),
+      snapshot: Effect.suspend(() => machine.snapshot),
+      restore: (content) => machine.restore(content)
+    }))
+    const orders = Layer.provide(Layer.effect(StateMachine.StateMachine, hiding), Total.layer)
+    const peers = { n1: `http://127.0.0.1:${yield* freePorts(1)}` }
+    const server = Server.layer({ id: "n1", peers, directory: yield* directory, machines: { orders } })
+    assert.match(String(yield* Effect.flip(Layer.build(server))), /^SettingsError: a wrapper hides a state machine/)
+  }).pipe(quietly))

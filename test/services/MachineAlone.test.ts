@@ -109,15 +109,7 @@ describe("serveAlone", () => {
       ["the same machine", DoorLive.layer],
       ["a wrapper", spreading],
       ["a wrapper that brings the same machine", Layer.provide(spreading, DoorLive.layer)],
-      [
-        "a wrapper that hides the machine",
-        wrapper((inner) => ({
-          apply: (commands) => inner.apply(commands),
-          query: (query) => Effect.suspend(() => inner.query(query)),
-          snapshot: Effect.suspend(() => inner.snapshot),
-          restore: (content) => inner.restore(content)
-        }))
-      ]
+      ["a wrapper that embeds the machine", StateMachine.embedded(DoorLive.layer)]
     ] as const
   )("accepts a node that has %s", ([, machine]) =>
     Effect.gen(function*() {

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import * as Envelope from "../../src/services/machine/encoding/Envelope.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
@@ -49,8 +50,11 @@ const started = Effect.fnUntraced(function*<S, R, A>(machine: StateMachine.Machi
   let index = 0
   const access = machine.on({
     propose: (command) =>
-      Effect.map(served.apply([{ index: ++index, term: 1, command }]), ([result]) => result ?? new Uint8Array()),
-    read: served.query
+      Effect.map(
+        served.apply([{ index: ++index, term: 1, command: Envelope.strip(command) }]),
+        ([result]) => result ?? new Uint8Array()
+      ),
+    read: (query) => served.query(Envelope.strip(query))
   })
   return {
     ...served,

@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Envelope from "../../src/services/machine/encoding/Envelope.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 
 /** Sends one command and one query to a new machine. */
@@ -17,8 +18,11 @@ const askedOnce = Effect.fnUntraced(function*<S, C, R, Q, A>(
   const served = yield* StateMachine.StateMachine.pipe(Effect.provide(machine.layer, { local: true }))
   const access = machine.on({
     propose: (bytes) =>
-      Effect.map(served.apply([{ index: 1, term: 1, command: bytes }]), ([reply]) => reply ?? new Uint8Array()),
-    read: served.query
+      Effect.map(
+        served.apply([{ index: 1, term: 1, command: Envelope.strip(bytes) }]),
+        ([reply]) => reply ?? new Uint8Array()
+      ),
+    read: (query) => served.query(Envelope.strip(query))
   })
   return [yield* access.propose(command), yield* access.read(query)] as const
 })

@@ -1,8 +1,8 @@
 /**
- * Marks are hidden properties by which Titan recognizes its own functions. With a marked function,
- * Titan can skip work or run additional checks. A program may replace any function of a service, as
- * in `{ ...machine, apply }`. The replacement has no marks, so it is called in the ordinary way. No
- * type shows a mark, which makes them easy to overlook, so don't add further ones.
+ * Marks are hidden properties by which Titan recognizes its own functions, mostly to skip work. A
+ * program may replace any function of a service, as in `{ ...machine, apply }`. The replacement has
+ * no marks, so it is called in the ordinary way, with the same checks. No type shows a mark, which
+ * makes them easy to overlook, so don't add further ones.
  */
 import { propertiesOf } from "../../support/Properties.ts"
 
@@ -26,14 +26,10 @@ const registered = (name: string): Mark => {
 }
 
 /**
- * Marks a function that passes requests on unchanged. Only such a function gets requests with the
- * prefix in which a client names its version (`Envelope.ts`). A program's own function may
- * transform the bytes, so it must get them without that prefix.
+ * Marks a function that neither changes nor keeps a request. Such a function may get a view into a
+ * buffer that requests share, while any other gets a copy.
  */
 export const passesRequests: Mark = registered("titan/passesRequests")
-
-/** Marks the `query` of a typed machine, whose answers are known to follow its schemas. */
-export const answersBySchemas: Mark = registered("titan/answersBySchemas")
 
 /**
  * Links a function of a machine to that machine, so that a node can find the machine inside a
@@ -62,7 +58,7 @@ export const apartForm: Mark = new WeakMap()
 export const copy = <F extends object>(
   inner: object,
   outer: F,
-  marks: ReadonlyArray<Mark> = [passesRequests, answersBySchemas]
+  marks: ReadonlyArray<Mark> = [passesRequests]
 ): F => {
   for (const mark of marks) if (mark.has(inner)) mark.set(outer, mark.get(inner))
   return outer
@@ -70,10 +66,7 @@ export const copy = <F extends object>(
 
 type Target = Partial<Record<"propose" | "read" | "readStale" | "subscribe", object | undefined>>
 
-/**
- * Sets `passesRequests` on the request functions of a node, or of a client whose connections can
- * carry the version prefix (`Envelope.ts`).
- */
+/** Sets `passesRequests` on the request functions of a node, or of one of Titan's clients. */
 export const passingAll = <T extends Target>(target: T): T => {
   for (const send of [target.propose, target.read, target.readStale, target.subscribe]) {
     if (send) passesRequests.set(send, true)

@@ -14,6 +14,7 @@ import * as JsonDraft from "../machine/json/JsonDraft.ts"
 import { asJsonText } from "../machine/state/StateContent.ts"
 import * as Contract from "../machine/typed/Contract.ts"
 import * as Definition from "../machine/typed/Definition.ts"
+import { accessTo } from "../machine/typed/TypedAccess.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
 import { calling } from "../machine/versions/VersionConversion.ts"
 import * as StateMachine from "../StateMachine.ts"
@@ -119,7 +120,11 @@ const Json = jsonBy(DeepJson.stringify).annotate(withoutLimit)
 
 const schemas = { command: Json, result: Json, query: Json, answer: Json, event: Json }
 
-const protocol = StateMachine.protocol(schemas)
+const contract = Contract.make(schemas)
+
+/** The protocols of clients without a definition. Only the first knows its machine's version. */
+const ofFirstVersion = { on: accessTo([contract]) }
+const ofUnknownVersion = { on: accessTo([contract], true) }
 
 /** Returns an error message if `given` is not a valid plain machine. */
 export const problem = (given: object): string | undefined => {
@@ -330,12 +335,22 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
 
 /**
  * Returns a client for the machine `name` that the servers run. The client refuses commands and
- * questions that would not survive a round trip through JSON.
+ * questions that would not survive a round trip through JSON. Without `machine`, it is a client of
+ * version 1.
  */
-export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string, machine?: M) => {
+export const on = <M extends PlainMachine, E1, E2>(
+  target: StateMachine.Target<E1, E2>,
+  name: string,
+  machine?: M | "UnknownVersion"
+) => {
+  const protocol = machine === undefined
+    ? ofFirstVersion
+    : machine === "UnknownVersion"
+    ? ofUnknownVersion
+    : protocolOf(machine)
   // The protocol carries untyped JSON. The cast assumes that the servers run `M`, so that results,
   // answers and events have its types.
-  const typed = (machine === undefined ? protocol : protocolOf(machine)) as StateMachine.LiveProtocol<
+  const typed = protocol as StateMachine.LiveProtocol<
     unknown,
     Result<M>,
     unknown,

@@ -21,7 +21,6 @@ import * as Settings from "../../domain/Settings.ts"
 import * as Silences from "../../domain/Silences.ts"
 import type * as Step from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
-import * as Marks from "../../services/composition/Marks.ts"
 import { completed } from "../../services/machine/decorators/InnerMachine.ts"
 import * as PromptQueries from "../../services/machine/interface/PromptQueries.ts"
 import { CurrentRead, type ReadContext } from "../../services/machine/interface/Requests.ts"
@@ -104,7 +103,6 @@ export const withUnskippedTime = (
       const begun = ask(bytes, read)
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
-    Marks.copy(given.query, query)
     const nodeHooks = { ...machine.nodeHooks, timeSource: clock }
     if (whileLeading === undefined) return { ...machine, nodeHooks, query }
     return {

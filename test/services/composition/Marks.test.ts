@@ -4,7 +4,6 @@ import * as Marks from "../../../src/services/composition/Marks.ts"
 it.each(
   [
     ["titan/passesRequests", Marks.passesRequests],
-    ["titan/answersBySchemas", Marks.answersBySchemas],
     ["titan/InnerMachine", Marks.owner]
   ] as const
 )("another copy of Titan shares the mark %s", (name, mark) => {
@@ -16,8 +15,8 @@ it.each(
 
 it("a decorator gets no form that would skip it", () => {
   const inner = {}
-  const all = [Marks.passesRequests, Marks.answersBySchemas, Marks.eagerForm, Marks.promptForm, Marks.apartForm]
+  const all = [Marks.passesRequests, Marks.eagerForm, Marks.promptForm, Marks.apartForm]
   for (const mark of all) mark.set(inner, true)
   const outer = Marks.copy(inner, {})
-  assert.deepEqual(all.map((mark) => mark.has(outer)), [true, true, false, false, false])
+  assert.deepEqual(all.map((mark) => mark.has(outer)), [true, false, false, false])
 })

@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
+import * as Envelope from "../../../src/services/machine/encoding/Envelope.ts"
 import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
 import { depthOf } from "../../../src/services/machine/json/DeepJson.ts"
 import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
@@ -130,10 +131,10 @@ describe("a state machine that is a plain object", () => {
       const client = PlainMachine.on<typeof rods, never, never>({
         propose: (command) =>
           Effect.map(
-            machine.apply([{ command: NamedRequests.decode(command).request, index: 1, term: 1 }]),
+            machine.apply([{ command: Envelope.strip(NamedRequests.decode(command).request), index: 1, term: 1 }]),
             (all) => all[0] ?? assert.fail("no result")
           ),
-        read: (query) => machine.query(NamedRequests.decode(query).request)
+        read: (query) => machine.query(Envelope.strip(NamedRequests.decode(query).request))
       }, "rods")
       machine.onStoreLevel?.(2)
       // Earlier versions can't encode a draft that is left in a result or in the state.

@@ -7,6 +7,7 @@ import * as RpcTest from "effect/rpc/RpcTest"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as Machine from "../../../src/services/Machine.ts"
+import * as Envelope from "../../../src/services/machine/encoding/Envelope.ts"
 import * as KeyEntries from "../../../src/services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
@@ -164,11 +165,11 @@ describe("an idempotency key", () => {
       assert.match(error.message, /^not applied: .*primaryKey of Pay must return text/)
     }).pipe(served))
 
-  /** Returns the bytes that a client sends. */
+  /** Returns the bytes of a command, as they enter the log. */
   const bytesOf = (command: Parameters<ReturnType<typeof TillLive.on>["propose"]>[0]) => {
     let sent = new Uint8Array()
     const propose = (bytes: Uint8Array) =>
-      Effect.sync(() => (sent = new Uint8Array(bytes))).pipe(Effect.as(Reply.unreadable))
+      Effect.sync(() => (sent = new Uint8Array(Envelope.strip(bytes)))).pipe(Effect.as(Reply.unreadable))
     return Effect.map(Effect.ignore(TillLive.on({ propose, read: propose }).propose(command)), () => sent)
   }
 

@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Stream from "effect/Stream"
-import * as Marks from "../../composition/Marks.ts"
 import * as KnownOptions from "../../options/KnownOptions.ts"
 import { type Service, StateMachine } from "../interface/MachineService.ts"
 import type { Committed } from "../interface/Requests.ts"
@@ -31,14 +30,7 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
   const outer: Service = {
     ...machine,
     ...(apply && { apply: (commands, store) => apply(Effect.suspend(() => machine.apply(commands, store)), commands) }),
-    ...(query &&
-      {
-        query: Marks.copy(machine.query, (bytes: Uint8Array) =>
-          query(
-            Effect.suspend(() => machine.query(bytes)),
-            bytes
-          ))
-      }),
+    ...(query && { query: (bytes) => query(Effect.suspend(() => machine.query(bytes)), bytes) }),
     ...(snapshot && { snapshot: Effect.suspend(() => snapshot(machine.snapshot)) }),
     ...(restore && { restore: (content) => restore(Effect.suspend(() => machine.restore(content))) })
   }
@@ -53,7 +45,7 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
  * **Gotchas**
  *
  * A wrapper of the form `{ ...machine, apply }` may also change commands, for example to unpack
- * them. Titan then checks the bytes that reach the inner `apply`:
+ * those that a client has sent as bytes. Titan then checks the bytes that reach the inner `apply`:
  *
  * - After an incompatible change of the schema, a starting server tests the stored commands that
  *   the change may affect. It passes each to the wrapper twice, and interrupts the wrapper before
@@ -65,12 +57,9 @@ const decorated = (machine: Service, { apply, query, restore, snapshot }: Around
  * - Titan's own entries, such as those that fire timers, skip the wrapper.
  * - `levels` and `roles` see the bytes that the client sent, so they don't work with packed
  *   commands.
- * - At version 1, the schemas of clients are not compared with the server's if your own code
- *   handles the bytes, on either side. From version 2 on, requests must reach the node unchanged.
  *
  * A wrapper without `...machine` has no `levels`, and refuses subscriptions if it replaces `query`.
- * It can also lose the checks, timers and comparisons; the machine then logs a warning at its first
- * command.
+ * If it hides the machine altogether, the server refuses to run it.
  *
  * **Example** (A span for each batch of commands)
  *

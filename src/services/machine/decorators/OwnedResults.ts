@@ -5,7 +5,6 @@
  */
 import * as Effect from "effect/Effect"
 import { attached, bound } from "../../composition/BoundService.ts"
-import * as Marks from "../../composition/Marks.ts"
 import { copy } from "../../options/Reads.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 
@@ -16,6 +15,6 @@ export const owning = (given: StateMachine["Service"]): StateMachine["Service"] 
     ...attached(machine),
     apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
     // Use `mapEager`, so that an answer that is ready at once needs no fiber (`PromptQueries.ts`).
-    query: Marks.copy(machine.query, (query: Uint8Array) => Effect.mapEager(machine.query(query), copy))
+    query: (query) => Effect.mapEager(machine.query(query), copy)
   }
 }

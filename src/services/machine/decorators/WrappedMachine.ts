@@ -156,7 +156,8 @@ export const adopted = (given: Service): Service => {
   const { format, nodeHooks } = machine
   if (format?.apply !== machine.apply) nodeHooks?.onWrapped?.()
   if (format?.gate === undefined) return machine
-  format.gate.isHidden = false
+  // A wrapper that has copied `format` but not the hooks still hides the machine's time and timers.
+  if (nodeHooks?.versionSchemas !== undefined) format.gate.isHidden = false
   if (format.apply === machine.apply) return machine
   const outer = owning(machine)
   const wrapper = new CheckedWrapper(outer, format, format.gate)

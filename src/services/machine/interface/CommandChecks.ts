@@ -11,8 +11,8 @@ import type { Committed } from "./Requests.ts"
 /** Lets the node intercept the commands that a program's wrapper passes to the inner `apply`. */
 export interface Gate {
   /**
-   * True until a node has found the machine inside its wrapper. If `apply` runs before that, it
-   * warns once that the wrapper hides the machine, and clears this.
+   * True until a node has found the machine inside its wrapper. A node refuses to run a machine
+   * that stays hidden (`HiddenMachines.ts`).
    */
   isHidden: boolean
   /**

@@ -61,5 +61,4 @@ export interface ServedSchemas extends VersionSchemas {
 export interface Addressee {
   readonly nodeHooks?: { readonly versionSchemas?: ServedSchemas }
   readonly format?: { readonly command: unknown; readonly checks?: { readonly seesClientBytes: boolean } } | undefined
-  readonly query: object
 }

@@ -3,15 +3,16 @@
  * an *envelope*: a header that says which schemas the client expects of the server.
  */
 import * as Effect from "effect/Effect"
+import { identity, memoize } from "effect/Function"
 import type * as Stream from "effect/Stream"
 import { bound } from "../../composition/BoundService.ts"
 import type { StaleAnswer } from "../../options/Reads.ts"
 import * as Envelope from "../encoding/Envelope.ts"
 import * as NamedRequests from "../encoding/NamedRequests.ts"
-import type { Malformed } from "../encoding/Reply.ts"
+import { isUnreadable, type Malformed, unreadableBecause } from "../encoding/Reply.ts"
 import { isPositionQuery } from "../encoding/SubscriptionMessages.ts"
 import { finder, type OnReply } from "./LayoutNegotiation.ts"
-import { nearest, type VersionSchemas } from "./Layouts.ts"
+import type { VersionSchemas } from "./Layouts.ts"
 
 interface Target<E1, E2, E3, E4> {
   readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, E1>
@@ -33,17 +34,13 @@ export interface Channel<E1, E2, E3, E4> {
 
 type Connect = <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined) => Channel<E1, E2, E3, E4>
 
-/**
- * Returns a channel that passes requests to the given functions without envelopes. `target` is the
- * `this` for `read` and `subscribe`.
- */
-const withoutEnvelopes = <E1, E2, E3, E4>(
-  { propose, read, readStale, subscribe }: Target<E1, E2, E3, E4>,
-  target: object,
-  machine: string | undefined
-): Channel<E1, E2, E3, E4> => {
-  const addressed = (bytes: Uint8Array): Uint8Array =>
-    machine === undefined ? bytes : NamedRequests.encode(machine, bytes)
+const addressing = (machine: string | undefined) => (bytes: Uint8Array): Uint8Array =>
+  machine === undefined ? bytes : NamedRequests.encode(machine, bytes)
+
+/** Sends requests without envelopes, for a protocol that has codecs instead of schemas. */
+export const unchecked: Connect = (target, machine) => {
+  const { propose, read, readStale, subscribe } = bound(target)
+  const addressed = addressing(machine)
   return {
     propose: (command, onReply) => Effect.flatMap(propose(addressed(command)), onReply),
     read: (query, onReply, options) => Effect.flatMap(read.call(target, addressed(query), options), onReply),
@@ -51,9 +48,6 @@ const withoutEnvelopes = <E1, E2, E3, E4>(
     subscribe: subscribe && ((request) => subscribe.call(target, addressed(request)))
   }
 }
-
-/** Sends requests without envelopes. */
-export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(target), target, machine)
 
 /**
  * Wraps a `send` that the program has supplied, so that it gets its own copy of each request.
@@ -63,47 +57,58 @@ export const unchecked: Connect = (target, machine) => withoutEnvelopes(bound(ta
 const withOwnMemory = <A>(send: (request: Uint8Array, options?: object) => A, self: object): typeof send =>
   Envelope.isPassing(send) ? send : (request, ...options) => send.call(self, request.slice(), ...options)
 
-export const make = (versionSchemas: VersionSchemas): Connect => {
+const changedRequest = unreadableBecause(
+  "the state machine cannot read this request, which went through a function of your own. That function must pass "
+    + "the bytes unchanged to a RaftClient or a RaftNode; to compress or encrypt values, use a transformation in the "
+    + "schema. If it does that already, check the machine's name, and that the servers have the client's schemas"
+)
+
+/** Names the likely cause if a request that went through the program's own `send` is unreadable. */
+const explaining = (send: object): <A>(onReply: OnReply<A>) => OnReply<A> =>
+  Envelope.isPassing(send) ? identity : (onReply) => (reply) => onReply(isUnreadable(reply) ? changedRequest : reply)
+
+/**
+ * Returns a function that makes channels, which send every request in an envelope. Pass
+ * `lacksVersion` if the caller has not said which version of the machine its commands are for.
+ */
+export const make = (versionSchemas: VersionSchemas, lacksVersion: boolean): Connect => {
   const find = finder(versionSchemas)
-  // From version 2 of the machine on, always send an envelope, because a server assumes that a
-  // request without one comes from the oldest version. At version 1, send one only if the target's
-  // function is Titan's own, because a program's function may transform the bytes.
-  const isChecked = nearest(versionSchemas, Infinity).version > 1 ? () => true : Envelope.isPassing
+  const flagged = memoize(Envelope.withoutVersion)
   return <E1, E2, E3, E4>(target: Target<E1, E2, E3, E4>, machine: string | undefined): Channel<E1, E2, E3, E4> => {
     const service = bound(target)
     const propose = withOwnMemory(service.propose, target)
     const read = withOwnMemory(service.read, target)
     const readStale = service.readStale && withOwnMemory(service.readStale, target)
-    const plain = withoutEnvelopes({ propose, read, readStale, subscribe: service.subscribe }, target, machine)
-    const { subscribe } = plain
+    const { subscribe } = service
+    const ofResult = explaining(service.propose)
+    const ofAnswer = explaining(service.read)
     const negotiation = find(target, machine)
+    const addressed = addressing(machine)
     const enclose = Envelope.enclosing(machine)
     const apartOf = machine === undefined ? Envelope.apartOf : undefined
-    const sendCommand: Envelope.Send<E1> = apartOf?.(propose) ?? ((head, command) => propose(enclose(head, command)))
+    const send: Envelope.Send<E1> = apartOf?.(propose) ?? ((head, command) => propose(enclose(head, command)))
+    const sendCommand: Envelope.Send<E1> = lacksVersion ? (head, command) => send(flagged(head), command) : send
     const sendQuery: Envelope.Send<E2> = apartOf?.(read) ??
       ((head, query, options) => read(enclose(head, query), options))
     return {
-      propose: isChecked(propose)
-        ? (command, onReply) => negotiation.propose(command, sendCommand, onReply)
-        : plain.propose,
+      propose: (command, onReply) => negotiation.propose(command, sendCommand, ofResult(onReply)),
       read: (query, onReply, options) => {
-        if (!isChecked(read) || isPositionQuery(query)) return plain.read(query, onReply, options)
+        if (isPositionQuery(query)) return Effect.flatMap(read.call(target, addressed(query), options), onReply)
         const expected = negotiation.expected("query")
         return Effect.flatMap(
           sendQuery(expected.head, query, options),
-          (reply) => negotiation.open(expected, query, reply, onReply)
+          (reply) => negotiation.open(expected, query, reply, ofAnswer(onReply))
         )
       },
-      readStale: readStale === undefined || !isChecked(readStale) ? plain.readStale : (query, options) => {
+      readStale: readStale && ((query, options) => {
         const expected = negotiation.expected("query")
         return Effect.flatMap(
           readStale(enclose(expected.head, query), options),
           (stale) => negotiation.open(expected, query, stale.answer, (answer) => Effect.succeed({ ...stale, answer }))
         )
-      },
-      subscribe: subscribe && isChecked(service.subscribe)
-        ? (request) => negotiation.subscribe(request, subscribe)
-        : subscribe
+      }),
+      subscribe: subscribe &&
+        ((request) => negotiation.subscribe(request, (bytes) => subscribe.call(target, addressed(bytes))))
     }
   }
 }

@@ -6,8 +6,8 @@
  * the program. Such a client can't check the layout of replies itself, so the server does.
  */
 import * as Effect from "effect/Effect"
+import * as Equal from "effect/Equal"
 import * as Stream from "effect/Stream"
-import * as Marks from "../../composition/Marks.ts"
 import { type Role, SubscriptionFailed } from "../../errors/RaftErrors.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
@@ -94,6 +94,22 @@ const oldClient: Uint8Array = Reply.unreadableBecause(
   "this client is too old for the servers: upgrade the client to Titan 0.7.0 or later"
 )
 
+const ambiguous: Uint8Array = Reply.unreadableBecause(
+  "the versions of the state machine read this command differently, and the client has not said which one it means. "
+    + "Give the client the machine's definition, as in titan.machine(name, definition)"
+)
+
+/** Returns true if no conversion changes a command, so that its client's version doesn't matter. */
+const meansOneThing = ({ all, convert }: Layouts.VersionSchemas, command: Uint8Array): boolean => {
+  try {
+    return all.every(({ codecs: { command: { decode } }, version }, place) =>
+      place === 0 || Equal.equals(decode(convert(command, version - 1, version)), decode(command))
+    )
+  } catch {
+    return false
+  }
+}
+
 type Messages = Stream.Stream<Uint8Array, SubscriptionFailed>
 
 export class Translator {
@@ -102,20 +118,16 @@ export class Translator {
   readonly #withRoles: ReadonlyArray<
     { readonly versionSchema: Layouts.VersionSchema; readonly rules: Pick<Service, "roleFor"> }
   >
-  readonly #seesClientBytes: Readonly<Record<Layouts.Kind, boolean>>
+  readonly #seesClientBytes: boolean
   readonly #offers: Readonly<Record<Layouts.Kind, Array<Offer>>> = { command: [], query: [], events: [] }
 
-  constructor(versionSchemas: Layouts.ServedSchemas, { format, query }: Layouts.Addressee) {
+  constructor(versionSchemas: Layouts.ServedSchemas, { format }: Layouts.Addressee) {
     this.#versionSchemas = versionSchemas
     this.#oldest = versionSchemas.all[0]
     this.#withRoles = versionSchemas.all
       .map((versionSchema) => ({ versionSchema, rules: versionSchema.declared?.() ?? {} }))
       .filter(({ rules }) => rules.roleFor !== undefined)
-    this.#seesClientBytes = {
-      command: format?.checks?.seesClientBytes ?? true,
-      query: Marks.answersBySchemas.has(query),
-      events: true
-    }
+    this.#seesClientBytes = format?.checks?.seesClientBytes ?? true
   }
 
   get #running(): Layouts.VersionSchema {
@@ -130,14 +142,10 @@ export class Translator {
 
   /**
    * Returns true if a request passes without a comparison of layouts. That holds for a request
-   * without an envelope while the oldest version runs. It also holds at version 1 if the program
-   * has wrapped the machine in its own code, because that code may itself convert requests from
-   * clients with other schemas.
+   * without an envelope while the oldest version runs.
    */
-  #isUnchecked(kind: Layouts.Kind, running: Layouts.VersionSchema, client: number | undefined): boolean {
-    return client === undefined
-      ? running === this.#oldest
-      : client === 1 && running.version === 1 && !this.#seesClientBytes[kind]
+  #isUnchecked(running: Layouts.VersionSchema, client: number | undefined): boolean {
+    return client === undefined && running === this.#oldest
   }
 
   /**
@@ -173,7 +181,7 @@ export class Translator {
     const { matchKey } = this.#versionSchemas
     // If the program has wrapped the machine in its own code, which may transform commands, the
     // leader can't decode the command, and so can't compute its idempotency key.
-    if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes.command) return translated
+    if (matchKey === undefined || translated.refusal !== undefined || !this.#seesClientBytes) return translated
     const matched = matchKey(translated.command, (Envelope.versionOf(head) ?? 1) > this.#running.version)
     return matched === undefined ? translated : joined(matched, translated)
   }
@@ -184,9 +192,9 @@ export class Translator {
     if (ConsumerEntries.isMarked(sent)) return { command: sent }
     if (client !== undefined && !Envelope.hasCheckedFields(head)) return { command: voided, refusal: oldClient }
     const reader = this.#readerFor(client, running)
-    const isUnchecked = this.#isUnchecked("command", running, client)
+    const isUnchecked = this.#isUnchecked(running, client)
     const limit = reader.limits?.command
-    const check = isUnchecked && !this.#seesClientBytes.command ? limit?.ofAnyBytes : limit?.ofBytes
+    const check = isUnchecked && !this.#seesClientBytes ? limit?.ofAnyBytes : limit?.ofBytes
     const tooLong = check?.(CommandLevels.read(sent).content)
     if (isUnchecked && tooLong === undefined) return { command: sent }
     // If the command has a number with too many digits, or is nested too deeply, replace it with
@@ -215,6 +223,9 @@ export class Translator {
     if (client !== undefined && client < this.#oldest.version) {
       const what = `the servers no longer have version ${client} of the state machine`
       return { command, refusal: refuse(`${what}, so give the client the definition of version ${running.version}`) }
+    }
+    if (Envelope.lacksVersion(head) && !meansOneThing(this.#versionSchemas, command)) {
+      return { command, refusal: ambiguous }
     }
     // A client that sends an envelope has searched for unknown fields itself (`LayoutCheck.ts`).
     const unknown = client === undefined ? offer.unknownField?.(command) : undefined
@@ -252,7 +263,7 @@ export class Translator {
   #checked(head: Uint8Array, query: Uint8Array, reply: Uint8Array): Uint8Array {
     const running = this.#running
     const client = Envelope.versionOf(head)
-    if (this.#isUnchecked("query", running, client) || isPositionQuery(query)) return reply
+    if (this.#isUnchecked(running, client) || isPositionQuery(query)) return reply
     const { fingerprint, tell, withOldest } = this.#offer("query", running)
     if (client !== undefined) return Envelope.hasFingerprint(head, fingerprint) ? reply : tell(reply)
     const problem = LayoutCheck.answerProblem(withOldest, query, reply)
@@ -271,7 +282,7 @@ export class Translator {
     if (request === undefined) return messages
     const kind = LayoutCheck.kindOf(request)
     const { fingerprint, tell, withOldest } = this.#offer(kind, running)
-    const isChecked = !this.#isUnchecked(kind, running, client)
+    const isChecked = !this.#isUnchecked(running, client)
     const mustTell = isChecked && client !== undefined && !Envelope.hasFingerprint(bytes, fingerprint)
     if (!mustTell && this.#versionSchemas.all.length === 1) return messages
     return Stream.mapEffect(messages, (message, position) => {

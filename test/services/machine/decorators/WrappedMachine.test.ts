@@ -4,8 +4,6 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { gunzipSync, gzipSync } from "node:zlib"
@@ -88,12 +86,7 @@ const byHand = wrapping((machine) => ({
 }))
 
 /** Hides the schemas, so that the node stores what released versions stored for a wrapper. */
-const released = wrapping((machine) => ({
-  apply: (commands) => machine.apply(commands),
-  query: (query) => Effect.suspend(() => machine.query(query)),
-  restore: (content) => machine.restore(content),
-  snapshot: Effect.suspend(() => machine.snapshot)
-}))
+const released = StateMachine.embedded
 
 const traced = (layer: Machine): Machine => StateMachine.around(layer, { apply: (next) => Effect.withSpan(next, "a") })
 
@@ -179,19 +172,6 @@ for (const name of [undefined, "account"]) {
           assert.match((yield* cluster.takeViolation)?.message ?? refusal, /cannot be read/)
         }
         assert.strictEqual(yield* restart(unpacking(first.layer)), "100")
-      }))
-
-    it.effect("warns once if a wrapper hides it", () =>
-      Effect.gen(function*() {
-        for (const [decorate, count] of [[byHand, 0], [traced, 0], [released, 1]] as const) {
-          const lines: Array<string> = []
-          const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
-          const logged = StateMachine.around(first.layer, {
-            apply: (next) => Effect.provideService(Effect.provide(next, logger), References.MinimumLogLevel, "Warn")
-          })
-          yield* (yield* deposited(decorate(logged))).deposit("amount")
-          assert.lengthOf(lines, count)
-        }
       }))
 
     it.effect("may change the type of a field only if it converts old commands", () =>

@@ -6,7 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import type { AnySchema } from "../../../../src/services/machine/requests/Layouts.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { Counter, counter, named } from "../../named-machines/deployments.ts"
-import { passing, refusalOf, run, serving, take } from "./programs.ts"
+import { refusalOf, run, serving, take } from "./programs.ts"
 
 const Text: AnySchema = Schema.Struct({ name: Schema.String })
 const Nullable: AnySchema = Schema.Struct({ name: Schema.NullOr(Schema.String) })
@@ -101,9 +101,7 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       const { client } = yield* serving(Longer, name)
       for (const [machine, expected] of [[Longer, 3], [echo(Text), 4]] as const) {
         const sent: Array<Uint8Array> = []
-        const propose = passing((bytes: Uint8Array) =>
-          Effect.tap(client.propose(bytes), Effect.sync(() => sent.push(bytes)))
-        )
+        const propose = (bytes: Uint8Array) => Effect.tap(client.propose(bytes), Effect.sync(() => sent.push(bytes)))
         const target = { ...client, propose }
         for (let i = 0; i < 3; i++) assert.deepStrictEqual(yield* run(machine.on(target, name).propose(ada)), ada)
         assert.lengthOf(sent, expected)
@@ -135,7 +133,7 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       const checked = (isValid: boolean) => echo(Text, { command: Text.check(Schema.makeFilter(() => isValid)) })
       const { client } = yield* serving(checked(false), name)
       let sent = 0
-      const propose = passing((bytes: Uint8Array) => Effect.tap(client.propose(bytes), Effect.sync(() => sent++)))
+      const propose = (bytes: Uint8Array) => Effect.tap(client.propose(bytes), Effect.sync(() => sent++))
       assert.deepInclude(yield* refusalOf(checked(true).on({ ...client, propose }, name).propose(ada)), unreadable)
       assert.strictEqual(sent, 1)
     }))

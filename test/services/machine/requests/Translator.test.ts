@@ -4,11 +4,12 @@ import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as GuardedNode from "../../../../src/layers/teams/GuardedNode.ts"
+import * as Envelope from "../../../../src/services/machine/encoding/Envelope.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { warnings } from "../../../layers/warnings.ts"
-import { passing, refusalOf, run, serving, take } from "./programs.ts"
+import { refusalOf, run, serving, take } from "./programs.ts"
 
 const shared = {
   result: Schema.Int,
@@ -185,10 +186,10 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
   it.effect("refuses a command from a client that doesn't check its fields, as before Titan 0.6.0", () =>
     Effect.gen(function*() {
       const { client } = yield* begun
-      const withoutFlags = passing((bytes: Uint8Array) => {
+      const withoutFlags = (bytes: Uint8Array) => {
         const flagsAt = Buffer.from(bytes).indexOf("titan as ") + "titan as ".length + 4
         return client.propose(bytes.with(flagsAt, 0))
-      })
+      }
       const refusal = yield* refusalOf(First.on({ ...client, propose: withoutFlags }, name).propose({ add: 1 }))
       assert.match(refusal.message, /^not applied: .*upgrade the client to Titan 0\.7\.0 or later/)
       assert.strictEqual(yield* run(First.on(client, name).read()), 1)
@@ -201,7 +202,9 @@ describe.each([{ name: undefined }, { name: "total" }])("an upgrade of the machi
         yield* deploy(Second, options)
         const guarded = GuardedNode.make(node(), () => ({ name: "app", role: "write" }))
         const forbidden = { _tag: "Forbidden", needed: "admin" } as const
-        assert.deepInclude(yield* refusalOf(First.on(guarded, name).propose({ add: 101 })), forbidden)
+        // A command in an envelope can't outlast a switch: its client must send it again.
+        const bare = { ...guarded, propose: (bytes: Uint8Array) => guarded.propose(Envelope.stripAddressed(bytes)) }
+        assert.deepInclude(yield* refusalOf(First.on(bare, name).propose({ add: 101 })), forbidden)
         assert.deepInclude(yield* refusalOf(Second.on(guarded, name).propose({ add: 101, times: 2 })), forbidden)
         yield* run(First.on(guarded, name).propose({ add: 1 }))
       }
@@ -295,4 +298,26 @@ describe("an upgrade of a plain object", () => {
       assert.strictEqual(yield* run(older.propose(5)), 600)
       assert.strictEqual(yield* run(newer.propose(5)), 605)
     }))
+})
+
+describe("a client that has no definition of a plain machine", () => {
+  const euros = { initial: { sum: 0 }, apply: (state: { sum: number }, add: number) => state.sum += add }
+  const both = PlainMachine.upgrade(
+    euros,
+    { ...euros, version: 2 },
+    { command: (add) => add > 0 ? 100 * add : add, isKnown: () => true }
+  )
+
+  it.effect.each([["before", held], ["after", {}]] as const)(
+    "may send only commands that no conversion changes, %s the switch",
+    ([, options]) =>
+      Effect.gen(function*() {
+        const { client, deploy } = yield* serving(PlainMachine.make(euros), "till")
+        const { propose } = PlainMachine.on(client, "till", "UnknownVersion")
+        assert.strictEqual(yield* run(propose(5)), 5)
+        yield* deploy(PlainMachine.make(both), options)
+        assert.match((yield* refusalOf(propose(5))).message, /^not applied: .*titan\.machine\(name, definition\)/)
+        assert.strictEqual(yield* run(propose(-1)), 4)
+      })
+  )
 })

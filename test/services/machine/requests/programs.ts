@@ -1,12 +1,10 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { passingAll } from "../../../../src/services/composition/Marks.ts"
+import * as Envelope from "../../../../src/services/machine/encoding/Envelope.ts"
 import type * as StateMachine from "../../../../src/services/StateMachine.ts"
 import type { Target } from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-
-export const passing = <F extends object>(propose: F): F => passingAll({ propose }).propose
 
 export const run = TestCluster.whileTimePasses
 
@@ -30,16 +28,14 @@ export const serving = Effect.fnUntraced(function*(first: Program, name: string 
     node,
     /** Sends no envelopes, like a client of version 0.3.0. */
     released: {
-      propose: (bytes) => client.propose(bytes),
-      read: (bytes) => client.read(bytes),
-      subscribe: (bytes) => client.subscribe?.(bytes) ?? Stream.empty
+      propose: (bytes) => client.propose(Envelope.stripAddressed(bytes)),
+      read: (bytes) => client.read(Envelope.stripAddressed(bytes)),
+      subscribe: (bytes) => client.subscribe?.(Envelope.stripAddressed(bytes)) ?? Stream.empty
     } satisfies Target<unknown, unknown>,
     /** Sends every command with the same number, like a client that has got no reply. */
     repeating: {
       read: client.read,
-      propose: passing((bytes: Uint8Array) =>
-        node().proposeInSession(bytes, { session, sequence: 1, firstUnanswered: 1 })
-      )
+      propose: (bytes: Uint8Array) => node().proposeInSession(bytes, { session, sequence: 1, firstUnanswered: 1 })
     },
     restartWith: (next: Program) => cluster.restartWith("n1", options(next)),
     deploy: Effect.fnUntraced(function*(next: Program, more: { readonly holdUpgrades?: boolean } = {}) {

@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import * as Envelope from "../../../../src/services/machine/encoding/Envelope.ts"
 import * as SchemaLayout from "../../../../src/services/machine/encoding/SchemaLayout.ts"
 import * as SchemaNotes from "../../../../src/services/machine/encoding/SchemaNotes.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
@@ -49,8 +50,11 @@ const started = <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>) =>
     let index = 0
     const access = machine.on({
       propose: (command) =>
-        Effect.map(served.apply([{ index: ++index, term: 1, command }]), ([reply]) => reply ?? new Uint8Array()),
-      read: served.query
+        Effect.map(
+          served.apply([{ index: ++index, term: 1, command: Envelope.strip(command) }]),
+          ([reply]) => reply ?? new Uint8Array()
+        ),
+      read: (query) => served.query(Envelope.strip(query))
     })
     return { ...served, ...access }
   })

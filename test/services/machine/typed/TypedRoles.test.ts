@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as Envelope from "../../../../src/services/machine/encoding/Envelope.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 
 const schemas = {
@@ -29,9 +30,12 @@ const Counter = StateMachine.make({
 
 const Total = StateMachine.protocol({ ...schemas, roles })
 
-/** Returns the bytes that a client sends. */
+/** Returns the bytes of a request, as they reach the machine. */
 const sent = (ask: (target: StateMachine.Target<Uint8Array, Uint8Array>) => Effect.Effect<unknown, unknown>) =>
-  Effect.map(Effect.flip(ask({ propose: Effect.fail, read: Effect.fail })), (bytes) => bytes as Uint8Array)
+  Effect.map(
+    Effect.flip(ask({ propose: Effect.fail, read: Effect.fail })),
+    (bytes) => Envelope.strip(bytes as Uint8Array)
+  )
 
 describe("the roles of a typed state machine", () => {
   it.effect("are found out from its commands and queries", () =>
