@@ -15,6 +15,7 @@ import type { Service } from "./programs/Service.ts"
 import * as ServiceCheck from "./programs/ServiceCheck.ts"
 import { noBugs } from "./rules/Bugs.ts"
 import type { TestedMachine } from "./rules/TestedMachine.ts"
+import { CommandCounts } from "./simulation/CommandCounts.ts"
 import type { Previous } from "./simulation/DeploymentWorkload.ts"
 import * as DeploymentWorkload from "./simulation/DeploymentWorkload.ts"
 import * as DerivedRequests from "./simulation/DerivedRequests.ts"
@@ -25,9 +26,9 @@ import { savePicture } from "./simulation/Pictures.ts"
 import { workloadOf, type WorkloadOptions } from "./simulation/ReducerWorkload.ts"
 import { optionsText } from "./simulation/ReplayText.ts"
 import * as Run from "./simulation/Run.ts"
+import * as Setup from "./simulation/Setup.ts"
 import { shrunk } from "./simulation/Shrinking.ts"
 import * as Swarm from "./simulation/Swarm.ts"
-import { UntestedCommands } from "./simulation/UntestedCommands.ts"
 import type { Workload } from "./simulation/Workload.ts"
 import { properties } from "./versions/VersionRules.ts"
 
@@ -92,6 +93,7 @@ const overrideNames: KnownOptions.Names<Omit<Swarm.Overrides, "extend">> = {
   size: true,
   settings: true,
   faultyMs: true,
+  commands: true,
   requestTimeoutMs: true,
   kinds: true,
   keep: true,
@@ -269,7 +271,7 @@ export const format = (
   KnownOptions.check(options, { replay: true, lines: true }, "the report of a failure")
   // If the mistake is in one of the user's functions, show no events by default. The messages
   // between servers would not explain it.
-  const isInFunction = [purity, noBugs, ...Object.values(properties)].includes(property)
+  const isInFunction = [purity, noBugs, Setup.succeeds, ...Object.values(properties)].includes(property)
   const lines = options.lines ?? (isInFunction ? 0 : 60)
   return [
     `seed ${seed} breaks: ${property}`,
@@ -369,6 +371,8 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
   readonly picture?: string
 }
 
+const commandsPerRun = 100
+
 /**
  * Runs clusters of your state machine under faults, one seed after another. The machine may also be
  * a plain object, in the form that `titan-raft/promise` takes.
@@ -380,8 +384,10 @@ export interface CheckOptions<P = Previous> extends Swarm.Overrides {
  *
  * The expected answers come from your own `apply`. To find a wrong `apply`, state your rules in the
  * workload's `invariant`. For a `Machine`, `command` and `query` default to random values of its
- * schemas, and a warning names the commands that never succeeded. For other machines, the workload
- * must have both `command` and `query`.
+ * schemas. For other machines, the workload must have both. If most commands need a certain state,
+ * such as an open account, prepare it with the workload's `setup`.
+ *
+ * The check prints how often each command has succeeded, and warns of those that never have.
  *
  * Further warnings name the mistakes that don't stop a server, such as events without a schema.
  *
@@ -441,10 +447,10 @@ export const check = <
     const replayOf = (changed: CheckOptions) =>
       `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed }, previous && ["previous"])})`
     const workload = DerivedRequests.complete(machine, given) as WorkloadOptions<C, R, Q, A, S>
-    const untested = new UntestedCommands(machine)
+    const counts = new CommandCounts(machine)
     const hazards = new Hazards(machine)
     const checkKeys = (): ReadonlyArray<string> => hazards.checkKeys(workload.command, given?.command === undefined)
-    const made = workloadOf(hazards.watched, untested.observing(workload))
+    const made = workloadOf(hazards.watched, { ...workload, onRun: counts.add })
     const deployed = previous === undefined
       ? undefined
       : DerivedRequests.complete(previous?.machine, previous) as Previous
@@ -456,9 +462,10 @@ export const check = <
     // `SessionClient`, a simulated client that expects a log entry for each answer. `RaftClient`
     // still uses its own sessions.
     const deploying = { ...overrides, operator: false, sessions: false }
+    const usual = { commands: commandsPerRun, ...overrides }
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-      hunted = join(hunted, huntOne(made, seed, { overrides }))
+      hunted = join(hunted, huntOne(made, seed, { overrides: usual }))
       if (deployment !== undefined && hunted.failure === undefined) {
         hunted = join(hunted, huntOne(deployment, seed, { overrides: deploying }))
       }
@@ -473,13 +480,13 @@ export const check = <
       // Yield between runs, so that a test that times out can be interrupted.
       yield* Effect.yieldNow
     }
-    if (seeds > 0) untested.warn()
+    if (seeds > 0) counts.report()
     checkKeys()
     hazards.checkOlderClients(workload.command, deployed, allowMissingKeys)
     hazards.warn()
     if (picture !== undefined && seeds > 0) {
       const seed = firstSeed + seeds - 1
-      const report = Run.run(Swarm.plan(seed, deployment ? deploying : overrides), deployment ?? made, { record: true })
+      const report = Run.run(Swarm.plan(seed, deployment ? deploying : usual), deployment ?? made, { record: true })
       const title = `seed ${seed}: every property holds`
       savePicture(report, { title, violation: undefined, replay: replayOf({ firstSeed: seed, seeds: 1 }) }, picture)
     }

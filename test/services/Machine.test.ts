@@ -205,7 +205,7 @@ describe("Machine", () => {
             return true
           }
         },
-        { seeds: 1, size: 3, faultyMs: 2000, kinds: [] }
+        { seeds: 1, size: 3, faultyMs: 2000, commands: 0, kinds: [] }
       )
       assert.sameMembers([...seen], ["Hold", "Hold.Failed", "Release", "same guest"])
     }), { tags: "slow" })

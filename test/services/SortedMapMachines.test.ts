@@ -86,7 +86,7 @@ describe("a machine with a SortedMap", () => {
 
   it.effect(
     "passes a simulation with requests from its schemas",
-    () => Simulation.check(ShopLive, {}, { seeds: 1, faultyMs: 1000 }),
+    () => Simulation.check(ShopLive, {}, { seeds: 1, faultyMs: 1000, commands: 0 }),
     60_000
   )
 

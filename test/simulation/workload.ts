@@ -26,7 +26,8 @@ const Counter = StateMachine.make({
 })
 
 export const counter: Workload = workloadOf(Counter, {
-  command: (draws) => ({ add: draws.between(1, 9) }),
+  // Equal commands can stand in for each other, so different ones show a repetition more surely.
+  command: (draws) => ({ add: draws.between(1, 100_000) }),
   query: () => undefined
 })
 

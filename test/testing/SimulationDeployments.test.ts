@@ -223,7 +223,7 @@ const tellsApart = Effect.fnUntraced(function*({ check, message }: Mistake, opti
 const typical = Object.entries(mistakes).slice(0, 4)
 const rare = Object.entries(mistakes).slice(4)
 
-const short: Options = { seeds: 1, size: 2, faultyMs: 600, kinds: [], operator: false, sessions: false }
+const short: Options = { seeds: 1, size: 2, faultyMs: 600, commands: 0, kinds: [], operator: false, sessions: false }
 
 describe("a short run finds the mistake and passes its twin", { tags: "slow" }, () => {
   for (const [name, one] of typical) it.effect(name, () => tellsApart(one, short))

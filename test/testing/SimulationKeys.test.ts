@@ -9,7 +9,7 @@ import * as Simulation from "../../src/testing/Simulation.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { counting, handlers, Pay, procedures, Till, TillLive } from "../services/procedures/till.ts"
 
-const short = { seeds: 1, size: 1, faultyMs: 1000, kinds: [], operator: false }
+const short = { seeds: 1, size: 1, faultyMs: 1000, commands: 0, kinds: [], operator: false }
 
 const pay = (order: string, cents: number) => ({ _tag: "Pay", order, cents } as const)
 

@@ -4,7 +4,7 @@ import * as Schema from "effect/Schema"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 
-const short = { seeds: 1, size: 1, faultyMs: 1000, kinds: [], operator: false }
+const short = { seeds: 1, size: 1, faultyMs: 1000, commands: 0, kinds: [], operator: false }
 
 /** Counts the days since its first command. */
 const Days = StateMachine.make({

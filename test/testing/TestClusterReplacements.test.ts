@@ -65,7 +65,7 @@ it.effect("Simulation.check accepts spares that wait", () =>
     const { totals } = yield* Simulation.check(
       Counter,
       { command: (draws) => ({ add: draws.between(1, 9) }), query: () => undefined },
-      { size: 3, operator: true, faultyMs: 2000, seeds: 3, settings: { keepVoters: 3 } }
+      { size: 3, operator: true, faultyMs: 2000, commands: 0, seeds: 3, settings: { keepVoters: 3 } }
     )
     assert.isAbove(totals.changed, 0)
   }))

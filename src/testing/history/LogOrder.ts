@@ -12,7 +12,7 @@ import { describe } from "../../services/machine/encoding/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 import { bugIn, type IsRefusal } from "../rules/Bugs.ts"
 import type { Outcome } from "./Outcome.ts"
-import { type Applied, attempted, replay, type Replayed } from "./Replay.ts"
+import { type Applied, attempted, type OnRun, replay, type Replayed } from "./Replay.ts"
 
 export type { Applied }
 
@@ -59,6 +59,7 @@ export interface Options<S, C, R, Q, A> {
   readonly stale?: ReadonlyArray<StaleRead<Q, A>>
   readonly isSame: (answer: R | A, expected: R | A) => boolean
   readonly isRefusal?: IsRefusal
+  readonly onRun?: OnRun | undefined
   readonly format: (value: unknown) => string
 }
 
@@ -77,7 +78,7 @@ class Judge<S, C, R, Q, A> {
     let bug: string | undefined
     this.#replayed = replay(options.reducer, options.log, options.commands, (...thrown) => {
       bug ??= bugIn(options.isRefusal, ...thrown)?.message
-    })
+    }, options.onRun)
     for (const { elapsedMs, id, index, timeMs } of options.log) {
       if ((timeMs ?? elapsedMs) === undefined && !options.commands.has(id)) {
         this.found.push(`every command in the log comes from a client: entry ${index} does not`)

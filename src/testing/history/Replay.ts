@@ -50,11 +50,15 @@ export const attempted = <A>(apply: () => A, onError?: (error: unknown) => void)
   }
 }
 
+/** Gets each command that a handler has run, and its result unless the handler has thrown. */
+export type OnRun = (command: unknown, outcome: { readonly result: unknown } | undefined) => void
+
 export const replay = <S, C, R, Q, A>(
   reducer: Reducer<S, C, R, Q, A>,
   log: ReadonlyArray<Applied>,
   commands: ReadonlyMap<number, C>,
-  onError?: (error: unknown, index: LogIndex, state: S, command: C, isTimer: boolean) => void
+  onError?: (error: unknown, index: LogIndex, state: S, command: C, isTimer: boolean) => void,
+  onRun?: OnRun
 ): ReadonlyArray<Replayed<S, R>> => {
   let { initial: state } = reducer
   let timeMs: number | undefined
@@ -75,6 +79,7 @@ export const replay = <S, C, R, Q, A>(
       () => reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs }),
       (error) => onError?.(error, index, state, command, id === undefined)
     )
+    onRun?.(command, next)
     if (next === undefined) return
     state = next.state
     if (key !== undefined) replies.keep(key, next.result)

@@ -11,7 +11,8 @@ import type { Entry, LogIndex, Payload, Sequenced, SessionId } from "../../domai
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader } from "../../domain/NodeState.ts"
 import { answersMax, type Saved, type SavedSession } from "../../domain/Session.ts"
-import { isTooNew, unreadable } from "../../services/machine/encoding/Reply.ts"
+import * as Envelope from "../../services/machine/encoding/Envelope.ts"
+import { isTooNew, keyKnown, keyReused, refusedBySchema, unreadable } from "../../services/machine/encoding/Reply.ts"
 import type { Inspection } from "../../services/machine/interface/Extensions.ts"
 import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"
@@ -79,6 +80,16 @@ const describeCommand = ({ sequence, session }: Pick<Sequenced, "session" | "seq
   `command ${sequence} of session ${session}`
 
 export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => a === b || Buffer.compare(a, b) === 0
+
+/**
+ * Returns the state machine's result within an answer. The leader may add its schemas to a refusal,
+ * or explain it, for example with the feature level that the command needs.
+ */
+const resultIn = (answer: Uint8Array): Uint8Array => {
+  const reply = Envelope.splitReply(answer)?.reply ?? answer
+  if (isTooNew(reply) || sameBytes(reply, refusedBySchema)) return unreadable
+  return sameBytes(reply, keyKnown) ? keyReused : reply
+}
 
 const shownMax = 200
 
@@ -228,9 +239,7 @@ export class SessionRules {
    * execution.
    */
   answered(sequenced: Pick<Sequenced, "session" | "sequence">, answer: Uint8Array): void {
-    // For a command that needs a higher feature level, the leader gives the client an explanation,
-    // but the state machine's result is just `unreadable`. Treat the two as the same answer.
-    const result = isTooNew(answer) ? unreadable : answer
+    const result = resultIn(answer)
     const index = this.#executed.get(describeCommand(sequenced))
     demand(
       this.#isResult(index, result),

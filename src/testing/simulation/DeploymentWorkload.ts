@@ -1,14 +1,11 @@
 /**
  * The workload of a simulated rolling deployment: clients of both the previous and the new version
- * of a user's program. Unlike `ReducerWorkload.ts`, this workload doesn't put a request number in
- * front of each command, because the leader must decode the commands to convert them between
- * versions.
+ * of a user's program.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
-import { passingAll } from "../../services/composition/Marks.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
 import { unreadable } from "../../services/machine/encoding/Reply.ts"
@@ -22,6 +19,7 @@ import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { mistakeIn, type Programs } from "../versions/VersionedLog.ts"
 import type { Client } from "./Clients.ts"
+import * as Setup from "./Setup.ts"
 import type { Session, Workload } from "./Workload.ts"
 
 /**
@@ -32,6 +30,8 @@ import type { Session, Workload } from "./Workload.ts"
  */
 export interface Previous<S = unknown, C = unknown, R = unknown, Q = unknown, A = unknown> {
   readonly machine: TestedMachine<S, C, R, Q, A>
+  /** Commands of this machine that prepare the state before the deployment begins. */
+  readonly setup?: ReadonlyArray<NoInfer<C>> | undefined
   readonly command: (draws: Draws) => C
   readonly query: (draws: Draws) => Q
 }
@@ -95,10 +95,7 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
     const outcome = yield* ask((asked) => {
-      // `passingAll` makes each request say which schemas its client expects, even at version 1, as
-      // the requests of real clients do. Without that, the client would fail on a result that its
-      // own schema can't decode.
-      const access = machine.on(passingAll(asked))
+      const access = machine.on(asked)
       return isRead ? access.read(value) : access.propose(value)
     })
     ended(outcome, nowNs())
@@ -109,6 +106,10 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     stateMachine: recording(next, log),
     earlierStateMachine: recording(previous, log),
     rollsBack: true,
+    setup: Setup.stepsOf(
+      previous.setup,
+      ({ ask }, command) => ask((asked) => previous.machine.on(asked).propose(command))
+    ),
     request,
     // At the end of the run, the nodes need only agree on the version that they run. The servers
     // already compare their states with each other, and the test cluster compares their results for

@@ -15,6 +15,9 @@ const keys = ["a", "b", "c"]
 const keyProbability = 0.9
 const sizeMax = 10
 
+/** The probability that such a field gets a string from the workload's setup, if that has any. */
+const nameProbability = 0.8
+
 /**
  * The probability that a field which is part of the idempotency key gets one of the three `keys`,
  * so that idempotency keys repeat. It is low because a handler runs only once per idempotency key,
@@ -25,6 +28,7 @@ const repetitionProbability = 0.3
 const drawing = (
   schema: Schema.Codec<unknown, unknown>,
   name: string,
+  names: ReadonlyArray<string>,
   rule?: KeyedCommands.KeyRule
 ): (draws: Draws) => unknown => {
   const { encode } = codec(schema)
@@ -40,7 +44,7 @@ const drawing = (
     const request: Record<string, unknown> = { ...Object(sample) }
     for (const [field, value] of Object.entries(request)) {
       if (typeof value !== "string" || !draws.happens(keyProbability)) continue
-      const key = draws.pick(keys)
+      const key = draws.pick(names.length > 0 && draws.happens(nameProbability) ? names : keys)
       const changed = { ...request, [field]: key }
       const isInKey = keyOf(changed) !== keyOf(request)
       if (isValid(changed) && (!isInKey || draws.happens(repetitionProbability))) request[field] = key
@@ -49,7 +53,14 @@ const drawing = (
   }
 }
 
+/** Returns the strings in the commands of a setup, such as the names of the accounts it opens. */
+const namesIn = (setup: unknown): ReadonlyArray<string> =>
+  (Array.isArray(setup) ? setup : [])
+    .flatMap((command) => Object.entries(propertiesOf(command)))
+    .flatMap(([field, value]) => field !== "_tag" && typeof value === "string" ? [value] : [])
+
 interface Requests {
+  readonly setup?: unknown
   readonly command?: unknown
   readonly query?: unknown
 }
@@ -61,9 +72,10 @@ interface Requests {
 export const complete = (machine: unknown, given: Requests): Requests => {
   const schemas = "definition" in propertiesOf(machine) ? definitionsOf(machine)?.at(-1)?.schemas : undefined
   if (schemas === undefined) return given
+  const names = namesIn(given.setup)
   const {
-    command = drawing(schemas.command, "command", schemas[KeyedCommands.rule]),
-    query = drawing(schemas.query, "query")
+    command = drawing(schemas.command, "command", names, schemas[KeyedCommands.rule]),
+    query = drawing(schemas.query, "query", names)
   } = given
   return { ...given, command, query }
 }

@@ -16,10 +16,10 @@ import { Violation } from "../rules/Figure3.ts"
 import type * as TestCluster from "../TestCluster.ts"
 import * as Clients from "./Clients.ts"
 import { configurationText, type Operator } from "./Operator.ts"
-import type * as SessionClient from "./SessionClient.ts"
+import * as SessionClient from "./SessionClient.ts"
 import type { Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
-import type { Session } from "./Workload.ts"
+import type { Session, Step } from "./Workload.ts"
 
 /** A run that is under way. */
 export interface Running {
@@ -164,13 +164,19 @@ export const becomeWhole = Effect.fnUntraced(function*(running: Running) {
   }
 })
 
+/** Returns true if the state machine itself has refused a request, or has said that it is full. */
+export const isOfMachine = (error: unknown): boolean =>
+  error instanceof Malformed
+    ? error.reason === "Failed" || error.reason === "KeyReused"
+    : SessionClient.isMachineFull(error)
+
 /**
  * Makes a request to the leader, which must be answered. A request that certainly had no effect is
  * repeated. The workload checks the answer. An error from the state machine also counts as the
  * answer to a write, because a machine may rightly refuse all further commands, for example when
  * its tickets are sold out.
  */
-const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, isRead: boolean) {
+export const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, isRead: boolean, step?: Step) {
   const { cluster, plan, session, simulator } = running
   if (session.settle !== undefined) yield* session.settle
   const untilMs = simulator.nowMs + patienceMs(plan)
@@ -178,14 +184,14 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
     // Look up the leader for each attempt, because the last one may have been a deposed leader.
     const leader = yield* cluster.leader
     let thrown: string | undefined
-    const note = (error: unknown) =>
+    const note = (error: SessionClient.RequestFailure) =>
       Effect.sync(() => {
-        const isOfMachine = error instanceof Malformed && (error.reason === "Failed" || error.reason === "KeyReused")
-        if (isOfMachine) thrown = error.message
+        if (isOfMachine(error)) thrown = error.message
       })
     const askLeader = Clients.askNode(cluster, leader, patienceMs(plan))
     const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))
-    const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, isRead)
+    const client = { number: 0, draws, isBurst: false, ask }
+    const outcome = yield* step?.(client) ?? session.request(client, isRead)
     if (outcome._tag === "Done") return
     // An unknown outcome is excused if the leader has changed and pre-vote is off. Without
     // pre-vote, a removed server keeps raising its term, and can depose the leader once it is added

@@ -71,7 +71,13 @@ const start = (
       ? store.stateMachine
       : Store.layerWithMachines(Object.fromEntries(some.map(({ name, session }) => [name, session.stateMachine])))
   const earlier = named.filter(({ name }) => !added.includes(name))
+  if (named.some(({ name, session }) => added.includes(name) && session.setup?.length)) {
+    throw new SettingsError({ message: "added: a machine that the deployment adds can't have a setup" })
+  }
   return {
+    setup: earlier.flatMap(({ name, session: { setup = [] } }) =>
+      setup.map((step) => (client: Client) => step(addressed(client, name)))
+    ),
     stateMachine: programWith(named),
     ...(added.length === 0 ? {} : { earlierStateMachine: programWith(earlier) }),
     request: (client, isRead) => {

@@ -4,28 +4,27 @@
  *
  * @since 0.1.0
  */
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import { format } from "effect/Formatter"
 import * as Layer from "effect/Layer"
-import type { LogIndex } from "../../domain/Entry.ts"
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
-import { elapsedIn, withKeyOf, withoutKey } from "../../services/machine/encoding/KeyEntries.ts"
-import * as TimeEntries from "../../services/machine/encoding/TimeEntries.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
 import { nearest } from "../../support/KnownOptions.ts"
 import type { Draws } from "../Draws.ts"
-import { keyIn } from "../history/KeptReplies.ts"
 import * as LogOrder from "../history/LogOrder.ts"
 import type { Outcome } from "../history/Outcome.ts"
-import { replay } from "../history/Replay.ts"
+import { type OnRun, replay } from "../history/Replay.ts"
+import { RequestMatching, withoutIndex } from "../history/RequestMatching.ts"
 import { Calls } from "../picture/Calls.ts"
 import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { type Client, drawMode, type RequestTarget } from "./Clients.ts"
 import type { RequestFailure } from "./SessionClient.ts"
+import * as Setup from "./Setup.ts"
 import { Subscribers } from "./Subscribers.ts"
 import type { Session, Workload } from "./Workload.ts"
 
@@ -36,6 +35,11 @@ import type { Session, Workload } from "./Workload.ts"
  * @since 0.1.0
  */
 export interface WorkloadOptions<C, R, Q, A, S = unknown> {
+  /**
+   * Commands that prepare the state, for example by opening and funding accounts. Each run sends
+   * them in order before its faults begin, and fails if one of them does.
+   */
+  readonly setup?: ReadonlyArray<NoInfer<C>> | undefined
   readonly command: (draws: Draws) => C
   readonly query: (draws: Draws) => Q
   /**
@@ -57,82 +61,29 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
    * what both deliver with the log. Default false.
    */
   readonly subscribes?: boolean | undefined
+  /** @internal */
+  readonly onRun?: OnRun | undefined
 }
 
 /**
- * The length of the request number that this workload puts in front of every command. The number
- * lets the checks match each log entry with its request. If a command has an idempotency key, the
- * key still comes first, because the leader looks for it there.
+ * Shows each applied entry to `matching`, which adds the entry's index to the reply. The commands
+ * stay as they are, so the servers check and run them as in production.
  */
-const tagBytes = 8
-
-const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
-  const command = withoutKey(bytes)
-  const all = new Uint8Array(tagBytes + command.length)
-  new DataView(all.buffer).setFloat64(0, id)
-  all.set(command, tagBytes)
-  return withKeyOf(bytes, all)
-}
-
-/**
- * Returns true if a command has a request number. The entries that the leader appends by itself
- * have none. They begin with the byte 0, and an encoded request number never does.
- */
-const isTagged = (bytes: Uint8Array): boolean => withoutKey(bytes)[0] !== 0
-
-const untagged = (bytes: Uint8Array): Uint8Array =>
-  isTagged(bytes) ? withKeyOf(bytes, withoutKey(bytes).subarray(tagBytes)) : bytes
-
-const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
-
-/**
- * Wraps a machine so that `saw` is called for the entries that carry the leader's time. `untagging`
- * reports only the clients' commands, so it doesn't cover those entries.
- */
-const reportingTimes = (
+const recording = (
   machine: Layer.Layer<StateMachine.StateMachine>,
-  saw: (applied: LogOrder.Applied) => void
-): Layer.Layer<StateMachine.StateMachine> =>
-  StateMachine.around(machine, {
-    apply: (next, commands) => {
-      for (const { command, index, term } of commands) {
-        const timeMs = TimeEntries.decode(command)
-        const elapsedMs = elapsedIn(command)
-        if ((timeMs ?? elapsedMs) !== undefined) saw({ index, term, id: 0, timeMs, elapsedMs })
-      }
-      return next
-    }
+  matching: RequestMatching
+): Layer.Layer<StateMachine.StateMachine> => {
+  const recorded = StateMachine.around(machine, {
+    apply: (next, commands) =>
+      Effect.map(next, (replies) => Arr.zipWith(commands, replies, (one, reply) => matching.applied(one, reply)))
   })
-
-/**
- * Removes the request numbers before the user's machine sees the commands. Calls `saw` for every
- * command that a node applies. The wrapper drops the machine's property `timelines`. With it, the
- * leader would append a command that sets the cluster's timeline id, and that command has no
- * request number.
- */
-const untagging = (
-  machine: Layer.Layer<StateMachine.StateMachine>,
-  saw: (applied: LogOrder.Applied) => void
-): Layer.Layer<StateMachine.StateMachine> =>
-  Layer.effect(
-    StateMachine.StateMachine,
-    Effect.map(StateMachine.StateMachine, (whole) => {
-      const { inspect, timelines: _, ...inner } = whole
-      return StateMachine.StateMachine.of({
-        ...inner,
-        ...(inspect === undefined
-          ? {}
-          : { inspect: { ...inspect, command: (command) => inspect.command(untagged(command)) } }),
-        apply: (commands) =>
-          Effect.suspend(() => {
-            for (const { command, index, term } of commands) {
-              if (isTagged(command)) saw({ index, term, id: decodeId(withoutKey(command)), key: keyIn(command) })
-            }
-            return inner.apply(commands.map((one) => ({ ...one, command: untagged(one.command) })))
-          })
-      })
-    })
-  ).pipe(Layer.provide(reportingTimes(machine, saw)))
+  const inspected = Effect.map(StateMachine.StateMachine, (inner) => {
+    const { inspect } = inner
+    if (inspect === undefined) return inner
+    return { ...inner, inspect: { ...inspect, result: (reply: Uint8Array) => inspect.result?.(withoutIndex(reply)) } }
+  })
+  return Layer.provide(Layer.effect(StateMachine.StateMachine, inspected), recorded)
+}
 
 /** The most queries that are used to compare the state machines of two nodes. */
 const probesMax = 20
@@ -143,15 +94,14 @@ const probesMax = 20
  */
 const probesMin = 5
 
-/**
- * Returns a function that gives typed access to `machine` for one request. It puts the request's
- * `id` in front of each command.
- */
-const accessing = <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>) => (asked: RequestTarget, id: number) =>
-  machine.on<RequestFailure, RequestFailure, RequestFailure>({
-    ...asked,
-    propose: (bytes) => asked.propose(tagged(id, bytes))
-  })
+/** Returns typed access to `machine` for the request `id`, whose command `matching` gets to see. */
+const accessing =
+  <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>, matching: RequestMatching) =>
+  (asked: RequestTarget, id: number) =>
+    machine.on<RequestFailure, RequestFailure, RequestFailure>({
+      ...asked,
+      propose: (bytes) => Effect.map(asked.propose(bytes), matching.sent(id, bytes))
+    })
 
 /** Returns the answers of one node's state machine, as text. */
 const answersOf = <S, C, R, Q, A>(
@@ -170,6 +120,7 @@ const answersOf = <S, C, R, Q, A>(
 }
 
 const workloadNames = {
+  setup: true,
   command: true,
   query: true,
   isSame: true,
@@ -186,19 +137,18 @@ const makeSession = <S, C, R, Q, A>(
   options: WorkloadOptions<C, R, Q, A, S>,
   { draws, nowNs }: { readonly draws: Draws; readonly nowNs: () => number }
 ): Session => {
-  const { isRefusal, isSame = Equal.equals } = options
+  const { isRefusal, isSame = Equal.equals, onRun } = options
   const calls = new Calls()
   const history: Array<LogOrder.Recorded<C, R, Q, A>> = []
   const probes = new Map<string, Q>()
-  const log = new Map<LogIndex, LogOrder.Applied>()
+  const matching = new RequestMatching()
   const commands = new Map<number, C>()
   const stale: Array<LogOrder.StaleRead<Q, A>> = []
   let requests = 0
   const { reducer } = machine
-  const ordered = () => [...log.values()].toSorted((a, b) => a.index - b.index)
-  const replayed = () => replay(reducer, ordered(), commands)
+  const replayed = () => replay(reducer, matching.log(), commands)
   const subscribers = options.subscribes ? new Subscribers(machine, options.query(draws), replayed, isSame) : undefined
-  const accessTo = accessing(machine)
+  const accessTo = accessing(machine, matching)
 
   /** A read that may be stale is not part of the history. Its answer is checked separately. */
   const readStale = Effect.fnUntraced(function*(client: Client, query: Q) {
@@ -207,10 +157,7 @@ const makeSession = <S, C, R, Q, A>(
     return outcome
   })
 
-  const request = Effect.fnUntraced(function*(client: Client, isRead: boolean) {
-    const asks: LogOrder.Request<C, Q> = isRead
-      ? { _tag: "Query", query: options.query(client.draws) }
-      : { _tag: "Command", command: options.command(client.draws) }
+  const send = Effect.fnUntraced(function*(client: Client, asks: LogOrder.Request<C, Q>) {
     if (asks._tag === "Query" && probes.size < probesMax) probes.set(format(asks.query), asks.query)
     const mode = asks._tag === "Query" ? drawMode(client.draws) : "linearizable"
     if (asks._tag === "Query" && mode === "stale") return yield* readStale(client, asks.query)
@@ -223,6 +170,7 @@ const makeSession = <S, C, R, Q, A>(
       const access = accessTo(asked, id)
       return asks._tag === "Query" ? access.read(asks.query, { consistency }) : access.propose(asks.command)
     })
+    matching.ended(id, outcome)
     const endNs = ended(outcome, nowNs())
     const end = outcome._tag === "Unknown" ? undefined : endNs
     history.push({ id, client: client.number, request: asks, outcome, call, return: end })
@@ -230,8 +178,17 @@ const makeSession = <S, C, R, Q, A>(
   })
 
   return {
-    stateMachine: untagging(machine.layer, (applied) => log.set(applied.index, applied)),
-    request,
+    stateMachine: recording(machine.layer, matching),
+    setup: Setup.stepsOf(options.setup, (client, command) => send(client, { _tag: "Command", command })),
+    request: (client, isRead) =>
+      Effect.suspend(() =>
+        send(
+          client,
+          isRead
+            ? { _tag: "Query", query: options.query(client.draws) }
+            : { _tag: "Command", command: options.command(client.draws) }
+        )
+      ),
     contents: ({ query }) => {
       // Draw more queries if the clients made too few, so that there is always something to
       // compare.
@@ -240,7 +197,7 @@ const makeSession = <S, C, R, Q, A>(
     },
     subscribe: subscribers?.start,
     findings: () => [
-      ...LogOrder.check({ reducer, commands, log: ordered(), history, stale, isSame, isRefusal, format }),
+      ...LogOrder.check({ reducer, commands, log: matching.log(), history, stale, isSame, isRefusal, format, onRun }),
       ...subscribers?.findings() ?? []
     ],
     counts: () => countOutcomes(history.map(({ outcome }) => outcome._tag)),
@@ -311,9 +268,9 @@ export const workloadOf = <S, C, R, Q, A>(
   tested: TestedMachine<S, C, R, Q, A>,
   options: WorkloadOptions<C, R, Q, A, S>
 ): Workload => {
-  // Reject a misspelt `invariant`, which would silently check nothing. Other unknown properties are
-  // allowed.
-  const alike = Object.entries(options).filter(([name]) => nearest(name, ["invariant", "rules"]) !== undefined)
+  // Reject a misspelt `invariant` or `setup`, which would silently do nothing. Other unknown
+  // properties are allowed.
+  const alike = Object.entries(options).filter(([name]) => nearest(name, ["invariant", "rules", "setup"]) !== undefined)
   KnownOptions.check<object>(Object.fromEntries(alike), workloadNames, "a workload")
   for (const name of ["command", "query"] as const) {
     if (typeof options[name] === "function") continue

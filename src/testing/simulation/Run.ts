@@ -17,11 +17,13 @@ import * as Settings from "../../domain/Settings.ts"
 import { describeDifference } from "../../services/status/StateComparison.ts"
 import { testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
+import type { Outcome } from "../history/Outcome.ts"
 import { CurrentRecorder, type Limits, type RecordedRun, Recorder } from "../picture/Recorder.ts"
 import * as Trace from "../picture/Trace.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type { Observed } from "../rules/Observed.ts"
 import * as TestCluster from "../TestCluster.ts"
+import * as CalmRequests from "./CalmRequests.ts"
 import * as Clients from "./Clients.ts"
 import { Deployment } from "./Deployment.ts"
 import * as FailureDrill from "./FailureDrill.ts"
@@ -109,7 +111,10 @@ const answered = ({ plan }: Running, asking: Effect.Effect<void>): Effect.Effect
  * Returns the time after which a run counts as endless, in milliseconds. It is far more than all
  * waits of a run together may take.
  */
-const computeEndMs = (plan: Plan): number => plan.faultyMs + plan.clients.patienceMs + endTimeouts * electionMs(plan)
+const computeEndMs = ({ plan, session }: Pick<Running, "plan" | "session">): number => {
+  const calmCommands = (session.setup?.length ?? 0) + (plan.commands ?? 0)
+  return plan.faultyMs + plan.clients.patienceMs + (endTimeouts + calmCommands) * electionMs(plan)
+}
 
 const endTimeouts = 1000
 
@@ -147,22 +152,28 @@ const scenario = Effect.fnUntraced(function*(
   const { clients, faults, faultyMs } = plan
   yield* Effect.forEach(cluster.ids, injector.watch, { discard: true })
   const caughtUp = session.subscribe && (yield* session.subscribe(cluster.client))
+  yield* CalmRequests.setUp(running, draws)
   const jumps = new TimeJumps(running, note)
+  const startMs = session.setup?.length ? simulator.nowMs : 0
+  let answeredCommands = 0
+  const count = ({ _tag }: Outcome<unknown>) => Effect.sync(() => answeredCommands += Number(_tag === "Done"))
   // The last requests may still be waiting for answers when the recovery begins.
   const asking = yield* Effect.forkChild(Clients.run(
     cluster,
     {
       ...clients,
-      untilMs: faultyMs,
+      untilMs: startMs + faultyMs,
       nowMs: () => simulator.nowMs,
-      untilAnsweredMs: computeEndMs(plan),
+      untilAnsweredMs: computeEndMs(running),
       sessionCounts: sessions,
       needsNoEntry: session.needsNoEntry
     },
     draws.fork(),
     (client) => {
       jumps.onRequest()
-      return session.request(client, !client.isBurst && client.draws.happens(clients.readRatio))
+      const isRead = !client.isBurst && client.draws.happens(clients.readRatio)
+      const request = session.request(client, isRead)
+      return isRead || plan.commands === undefined ? request : Effect.tap(request, count)
     }
   ))
   const happening = Effect.forEach(faults, injector.inject, { concurrency: "unbounded", discard: true })
@@ -184,6 +195,7 @@ const scenario = Effect.fnUntraced(function*(
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
   if (parts !== undefined && maintainer !== undefined) yield* maintainer.check(parts)
+  yield* CalmRequests.sendMore(running, draws, answeredCommands)
   yield* jumps.finish()
   yield* checkEnd(running, caughtUp)
   if (plan.drill !== undefined) {
@@ -330,7 +342,7 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
     return yield* scenario(made, draws, notes.note)
   })
 
-  const endMs = computeEndMs(plan)
+  const endMs = computeEndMs({ plan, session })
   const violated = () =>
     running?.cluster.violation()
       ?? (simulator.nowMs > endMs ? new Violation("Liveness", `the run has not ended after ${endMs} ms`) : undefined)

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Semaphore from "effect/Semaphore"
 import type { Sequenced, SessionId } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
+import { DiskFull } from "../../services/errors/RaftErrors.ts"
 import type { Draws } from "../Draws.ts"
 import type { TestCluster } from "../TestCluster.ts"
 
@@ -48,6 +49,9 @@ const nobody: Attempt<never> = { _tag: "Nobody", outcome: "not-applied", message
 const stragglerRatio = 0.1
 const stragglerMsMax = 1000
 
+/** Returns true if the leader has refused a command because the machine's `isFullFor` says so. */
+export const isMachineFull = (error: unknown): boolean => error instanceof DiskFull && error.isStoreFull === true
+
 const doubled = (times: number): number => 2 ** Math.min(times, 10)
 
 export class SessionClient {
@@ -75,7 +79,11 @@ export class SessionClient {
       if (id === undefined || !cluster.running().includes(id)) return Effect.succeed(nobody)
       return ask(cluster.node(id)).pipe(
         Effect.match({
-          onFailure: ({ _tag, message, outcome }): Attempt<A> => ({ _tag, message, outcome }),
+          onFailure: (error): Attempt<A> => ({
+            _tag: isMachineFull(error) ? "MachineFull" : error._tag,
+            message: error.message,
+            outcome: error.outcome
+          }),
           onSuccess: (value): Attempt<A> => ({ _tag: "Answered", value })
         }),
         Effect.timeoutOrElse({ duration: attemptMs * doubled(attempts), orElse: () => Effect.succeed(noAnswer) })
@@ -110,8 +118,8 @@ export class SessionClient {
   )
 
   /**
-   * Sends `command` until it is answered. Fails only if the session has expired. The error says
-   * whether the command was not applied or its outcome is unknown.
+   * Sends `command` until it is answered. Fails only if the session has expired or the machine is
+   * full. The error says whether the command was not applied or its outcome is unknown.
    */
   readonly propose = (command: Uint8Array): Effect.Effect<Uint8Array, RequestFailure> =>
     Effect.flatMap(this.#begin, (session) => {
@@ -174,6 +182,8 @@ export class SessionClient {
           cluster.guard(() => sessions.expired(numbered))
           counts.expired++
           if (this.#session === numbered.session) this.#session = undefined
+        }
+        if (attempt._tag === "SessionExpired" || attempt._tag === "MachineFull") {
           // If all earlier attempts certainly had no effect, the command was not applied.
           return yield* Effect.fail<RequestFailure>({
             outcome: isOpen ? "unknown" : "not-applied",

@@ -68,6 +68,8 @@ export interface Plan extends TestedLayers {
   readonly clients: Clients
   /** The time during which faults happen, in milliseconds. Afterwards the cluster must recover. */
   readonly faultyMs: number
+  /** The least number of commands. The run sends the missing ones after the recovery. */
+  readonly commands?: number | undefined
   /** The faults, in the order in which they begin. */
   readonly faults: ReadonlyArray<Planned>
   /** The operator that changes the cluster, if there is one. */
@@ -97,6 +99,11 @@ export interface Overrides extends TestedLayers {
    * election timeouts.
    */
   readonly faultyMs?: number
+  /**
+   * The least number of commands in a run. If fewer were answered during the faults, the run sends
+   * the rest once the cluster has recovered. Default: 100 in `Simulation.check`, and otherwise 0.
+   */
+  readonly commands?: number
   /** A node's time limit for a request, in milliseconds. Default: 200, 1,000 or 5,000. */
   readonly requestTimeoutMs?: number
   /** The kinds of faults that may happen. Default: all. */
@@ -484,6 +491,7 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
     calm: drawCalm(draws, size + spares, electionTimeoutMsMin),
     clients: drawClients(draws, changing, { areInSession: overrides.sessions, followingRatio }),
     faultyMs,
+    ...overrides.commands !== undefined && { commands: overrides.commands },
     ...testedLayers(overrides),
     ...drawNumbering(seed)
   }

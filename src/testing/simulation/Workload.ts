@@ -14,6 +14,13 @@ import type { Violation } from "../rules/Violation.ts"
 import type { Client } from "./Clients.ts"
 
 /**
+ * A request that must be answered. The run repeats it while it is not applied.
+ *
+ * @internal
+ */
+export type Step = (client: Client) => Effect.Effect<Outcome<unknown>, Violation>
+
+/**
  * The requests of one run, and their history.
  *
  * @category models
@@ -59,6 +66,12 @@ export interface Session {
   readonly subscribe?:
     | ((client: Target<unknown, unknown>) => Effect.Effect<Effect.Effect<void>, never, Scope.Scope>)
     | undefined
+  /**
+   * The requests that the run makes in order, before its clients and faults begin.
+   *
+   * @internal
+   */
+  readonly setup?: ReadonlyArray<Step>
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>
   /**

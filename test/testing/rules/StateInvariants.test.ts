@@ -29,7 +29,7 @@ const invariant = {
     state.count <= before.count,
   "stock: never negative": ({ count }: { count: number }) => count >= 0
 }
-const short = { seeds: 1, size: 3, faultyMs: 1000 }
+const short = { seeds: 1, size: 3, faultyMs: 1000, commands: 0 }
 
 const pictureFile = Effect.map(
   Effect.acquireRelease(

@@ -33,7 +33,7 @@ describe("a timer whose procedure has a key", () => {
   it.effect("gets one in a simulation too", () =>
     Effect.gen(function*() {
       const workload = { command: () => ({ _tag: "Emit", events: [] } as const) }
-      const short = { seeds: 1, size: 1, faultyMs: 200, kinds: [], operator: false }
+      const short = { seeds: 1, size: 1, faultyMs: 200, commands: 0, kinds: [], operator: false }
       const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
       yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
       yield* Simulation.check(bypassing, workload, short)

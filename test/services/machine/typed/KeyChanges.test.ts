@@ -192,7 +192,7 @@ describe("sharedKeys", () => {
 })
 
 describe("Simulation.check", { tags: "slow" }, () => {
-  const short = { seeds: 1, size: 3, faultyMs: 2000, kinds: [] }
+  const short = { seeds: 1, size: 3, faultyMs: 2000, commands: 0, kinds: [] }
   let orders = 0
   const command = () => ({ _tag: "Pay", order: `${orders++ >> 1}`, cents: 1 })
   const without = release({ commands: [unkeyed("Pay")] })
