@@ -26,7 +26,6 @@ const withEffect = ({ options, run }: Periodic): Effect.Effect<number> =>
 
 const alarm = {
   initial: {},
-  usesTime: true,
   apply: (_state: object, command: string, at: CommandContext<string>): void =>
     at.setTimer("next", at.timeMs + 60_000, command)
 }

@@ -31,7 +31,6 @@ const put = (state: State, lot: Lot): State => {
 const implement = Machine.fromContract(Auction).implement({
   state: State,
   initial,
-  usesTime: true,
   roles: { Close: "admin" },
   shrinks: ["Close"]
 })

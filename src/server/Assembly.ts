@@ -20,6 +20,7 @@ export interface Options {
    */
   readonly commandBytesMax?: number | undefined
   readonly holdUpgrades?: boolean | undefined
+  readonly acceptReplay?: boolean | undefined
   readonly ignoreMemory?: boolean | undefined
   readonly subscriptionsMax?: number | undefined
   readonly backlogBytesMax?: number | undefined
@@ -44,6 +45,7 @@ export const nodeOptions = (options: Options): NodeOptions => ({
   settings: options.settings,
   holdUpgrades: options.holdUpgrades ?? false,
   commandBytesMax: longestCommand(options),
+  acceptReplay: options.acceptReplay ?? false,
   ignoreMemory: options.ignoreMemory ?? false,
   ...(options.subscriptionsMax !== undefined && { subscriptionsMax: options.subscriptionsMax }),
   ...(options.backlogBytesMax !== undefined && { backlogBytesMax: options.backlogBytesMax }),

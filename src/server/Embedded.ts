@@ -17,6 +17,7 @@ import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
 import * as RestoredId from "../layers/wire/RestoredId.ts"
 import * as HiddenMachines from "../services/machine/decorators/HiddenMachines.ts"
 import { adopted } from "../services/machine/decorators/WrappedMachine.ts"
+import * as EditedHandlers from "../services/node/recovery/EditedHandlers.ts"
 import * as OpenTelemetry from "../services/observation/OpenTelemetry.ts"
 import { ProgramTracer } from "../services/observation/ServerSpans.ts"
 import * as Spans from "../services/observation/Spans.ts"
@@ -218,6 +219,7 @@ export const layer = <A, E>(
     const fiber = yield* Effect.fiber
     const tracer = fiber.cache.tracerEnabled ? Spans.tracerOf(fiber) ?? OpenTelemetry.registered() : undefined
     const requests = new OpenRequests()
+    const edits = Layer.succeed(EditedHandlers.AreRefused, !DevelopmentAdvice.isOwnData(prepared.membership.directory))
     return QuickStart.layer(prepared.composition, (verifying) =>
       watched(prepared, requests).pipe(
         Layer.provide(sql.migrating),
@@ -227,7 +229,7 @@ export const layer = <A, E>(
         Layer.provideMerge(client(prepared, { ...options, token: given.token }, sql)),
         Layer.provideMerge(ServerLayer.node(composition, verifying)),
         Layer.provide(HiddenMachines.refusing(machineLayer, adopted)),
-        Layer.provide([names, sql.local, Layer.succeed(ProgramTracer, tracer)])
+        Layer.provide([names, edits, sql.local, Layer.succeed(ProgramTracer, tracer)])
       )).pipe(
         Layer.catch((error) =>
           Layer.effectContext<Server | RaftNode | RaftClient | A, Failure, never>(

@@ -105,6 +105,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, WithOtherTypes | 
    * with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean | undefined
+  /** Starts from a restored archive even if its commands now give other results or events. */
+  readonly acceptReplay?: boolean | undefined
   /**
    * The number of voters to keep, at least 3. Further servers wait as spares, and take the place of
    * a voter that has not answered for `replaceAfter`. Give every server the same value. Default 0,

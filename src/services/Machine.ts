@@ -16,9 +16,10 @@ import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import { propertiesOf } from "../support/Properties.ts"
 import * as LocalNodes from "./client/LocalNodes.ts"
 import { layerPer } from "./composition/LayerPerService.ts"
+import * as HandlerRecord from "./machine/guards/HandlerRecord.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
-import { chainOf, type ConversionsArgument, definitionsOf } from "./machine/typed/Definition.ts"
+import { chainOf, clientVersion, type ConversionsArgument, definitionsOf } from "./machine/typed/Definition.ts"
 import { accessTo } from "./machine/typed/TypedAccess.ts"
 import { ExpectedMachine } from "./node/ExpectedMachine.ts"
 import type { RaftNode } from "./node/NodeService.ts"
@@ -28,8 +29,9 @@ import * as Catalog from "./procedures/Catalog.ts"
 import * as Clients from "./procedures/Client.ts"
 import * as Consumers from "./procedures/Consumer.ts"
 import { marking } from "./procedures/HandlerCommands.ts"
+import { marksOf } from "./procedures/HandlerMarks.ts"
 import type { TakesHandlers } from "./procedures/HandlerMistakes.ts"
-import { type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
+import { type AnyOptions, type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
 import * as Keys from "./procedures/Keys.ts"
 import type { MachineError } from "./procedures/MachineError.ts"
 import { overRpc } from "./procedures/OverRpc.ts"
@@ -97,9 +99,9 @@ export interface Machine<Id, C extends Procedure, Q extends Procedure, E = never
    * state. The handlers must be pure and leave the old state unchanged. They are passed in a second
    * call so that TypeScript keeps the literal types in their results without `as const`.
    */
-  readonly implement: <S, const UsesTime extends boolean = false>(
-    options: ImplementOptions<S, C, Q, UsesTime>
-  ) => TakesHandlers<S, C, Q, E, UsesTime, Implementation<Id, S, C, Q, E>>
+  readonly implement: <S>(
+    options: ImplementOptions<S, C, Q>
+  ) => TakesHandlers<S, C, Q, E, Implementation<Id, S, C, Q, E>>
   /**
    * Holds the schemas of this and all earlier versions, for a later version that names this one as
    * `previous`. Programs don't use it.
@@ -290,7 +292,38 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
   if (previous === undefined) return [own]
   const before = previous["~versions"]?.options
   const earlier = before === undefined ? chainOf(previous) : versionsOf(before)
-  return [...earlier, Contracts.following(Arr.lastNonEmpty(earlier), own, conversionsOf(options))]
+  // The versions between the two definitions come from `amend`.
+  const amended = Contracts.repeatedUpTo(Arr.lastNonEmpty(earlier), own.version - 1).slice(1)
+  const all = Arr.appendAll(earlier, amended)
+  return [...all, Contracts.following(Arr.lastNonEmpty(all), own, conversionsOf(options))]
+}
+
+/** The arguments of `implement`, which `amend` passes again. */
+interface Implemented {
+  readonly options: AnyOptions<unknown>
+  readonly handlers: object
+}
+
+const implemented = Symbol.for("titan/Implemented")
+
+const implement = (definition: Untyped, schemas: Schemas, given: Implemented) => {
+  const { name, "~versions": { options: { commands, queries } } } = definition
+  const { handlers, options } = given
+  const rules = rulesOf([...commands.map(Procedures.plain), ...queries], options, handlers)
+  const { roles, sameHandlers, version = definition.version } = options
+  if (version < definition.version) {
+    throw new TypeError(
+      `the machine ${name} has version ${definition.version}, so remove the option version of implement`
+    )
+  }
+  const machine = StateMachine.make({
+    ...schemas,
+    ...rules,
+    ...Catalog.asOption({ name, commands, queries, roles }),
+    ...{ [HandlerRecord.key]: marksOf(commands, handlers, sameHandlers), [clientVersion]: definition.version },
+    version
+  })
+  return { ...machine, definition, [implemented]: given }
 }
 
 const define = (shared: Shared): Untyped => {
@@ -329,14 +362,7 @@ const define = (shared: Shared): Untyped => {
         Effect.flatMap(client, (own) => Consumers.fork(own, { ...given, name: consumer, handler }))
       )
     },
-    implement: (given) => (handlers) => ({
-      ...StateMachine.make({
-        ...schemas,
-        ...rulesOf([...commands, ...queries], given, handlers),
-        ...Catalog.asOption({ name, commands: options.commands, queries, roles: given.roles })
-      }),
-      definition
-    })
+    implement: (given) => (handlers) => implement(definition, schemas, { options: given as never, handlers }) as never
   }
   return definition
 }
@@ -347,8 +373,8 @@ const define = (shared: Shared): Untyped => {
  * **Gotchas**
  *
  * The log stores the names of the machine, its procedures and their fields. Once a cluster runs,
- * changing a handler needs {@link upgrade}. If you relax a check in a schema, so that it accepts
- * more values, use either the option `levels` or an upgrade.
+ * changing a handler needs {@link amend}, and changing a schema may need {@link upgrade}. If you
+ * relax a check, so that it accepts more values, use either the option `levels` or an upgrade.
  *
  * **Example** (A replicated counter)
  *
@@ -491,7 +517,48 @@ export const upgrade = <S1, C1, R1, Q1, A1, E1, Id, S, C extends Procedure, Q ex
     )
   }
   const all = [{ ...given, ...conversions }] as ConversionsArgument<S1, S, C1, Request<C>, E1, E>
-  return { ...StateMachine.upgrade(previous, next, ...all), definition }
+  return { ...next, ...StateMachine.upgrade(previous, next, ...all) }
+}
+
+/**
+ * Makes the next version of a machine by replacing some of its handlers. The schemas, the state and
+ * the clients stay as they are. The cluster switches to the new handlers once every server has
+ * them, and earlier commands always run with the old ones.
+ *
+ * **Example** (A bell that rings twice)
+ *
+ * ```ts
+ * import { Result, Schema } from "effect"
+ * import { Rpc } from "effect/rpc"
+ * import { Machine } from "titan-raft"
+ *
+ * const Bell = Machine.make("bell", { commands: [Rpc.make("Ring")], queries: [Rpc.make("Rings", { success: Schema.Int })] })
+ * const FirstLive = Bell.implement({ state: Schema.Int, initial: 0 })({
+ *   Ring: (rings) => Result.succeed({ state: rings + 1 }),
+ *   Rings: (rings) => Result.succeed(rings)
+ * })
+ *
+ * const BellLive = Machine.amend(FirstLive, { Ring: (rings) => Result.succeed({ state: rings + 2 }) })
+ * ```
+ *
+ * @category constructors
+ * @since 0.8.0
+ */
+export const amend = <Id, S, C extends Procedure, Q extends Procedure, E>(
+  previous: Implementation<Id, S, C, Q, E>,
+  handlers: NoInfer<Partial<Handlers<S, C, Q, E>>>
+): Implementation<Id, S, C, Q, E> => {
+  const before = propertiesOf(previous)[implemented] as Implemented | undefined
+  if (before === undefined) throw withoutHandlers("amend")
+  const { commands, queries } = previous.definition["~versions"].options
+  const tags = [...commands, ...queries].map(({ _tag }) => _tag)
+  KnownOptions.check<object>(handlers, Object.fromEntries(tags.map((tag) => [tag, true])), "Machine.amend")
+  const all = Object.fromEntries(
+    tags.map((tag) => [tag, Reflect.get(handlers, tag) ?? Reflect.get(before.handlers, tag)])
+  )
+  const version = Arr.lastNonEmpty(chainOf(previous)).version + 1
+  const next = previous.definition.implement({ ...before.options, version } as never)(all as never)
+  return { ...next, ...StateMachine.upgrade(previous, next as never) } as never
 }
 
 /**

@@ -80,9 +80,11 @@ const makeOptions: Record<keyof Machine.Options<number, Procedure, Procedure, ne
   dropKeys: true
 }
 
-const implementOptions: Record<keyof Machine.ImplementOptions<never, Procedure, Procedure, true>, true> = {
+const implementOptions: Record<keyof Machine.ImplementOptions<never, Procedure, Procedure>, true> = {
   state: true,
   initial: true,
+  version: true,
+  sameHandlers: true,
   usesTime: true,
   roles: true,
   shrinks: true,

@@ -48,8 +48,6 @@ export const mistakes = (seat: Client, node: ReturnType<typeof RaftNode.layer>):
   Seat.implement(ok)({ ...others, Hold: () => Result.fail(new Free()) }),
   // @ts-expect-error: a handler returns an effect
   Seat.implement(ok)({ ...others, Hold: () => Effect.succeed(held) }),
-  // @ts-expect-error: timers need usesTime
-  Seat.implement(ok)({ ...others, Hold: () => Result.succeed(timed) }),
   // @ts-expect-error: a timer names a query
   Seat.implement({ ...ok, usesTime: true })({ ...others, Hold: () => Result.succeed(asking) }),
   // @ts-expect-error: the event has another type

@@ -83,6 +83,13 @@ const cluster = {
     default: "titan",
     meaning: "Name of the cluster; a new cluster's id is derived from this name and the peers"
   },
+  acceptReplay: {
+    flag: "accept-replay",
+    type: "switch",
+    default: false,
+    meaning:
+      "Start from a restored archive even if its commands now give other results, which may undo acknowledged ones"
+  },
   holdUpgrades: {
     flag: "hold-upgrades",
     type: "switch",

@@ -152,6 +152,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     subscriptionsMax: values.subscriptionsMax,
     backlogBytesMax: values.backlogBytesMax,
     ignoreMemory: values.ignoreMemory,
+    acceptReplay: values.acceptReplay,
     holdUpgrades: values.holdUpgrades,
     settings: raft,
     valueBytesMax,

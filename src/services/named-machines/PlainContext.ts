@@ -15,9 +15,9 @@ import * as JsonDraft from "../machine/json/JsonDraft.ts"
 export interface CommandContext<C = unknown, E = unknown> {
   /** The command's place in the log. */
   readonly index: number
-  /** The leader's time in milliseconds since 1970, which never falls. Needs `usesTime`. */
+  /** The leader's time in milliseconds since 1970, which never falls. */
   readonly timeMs: number
-  /** Applies `command` once at `atMs`. Replaces a timer of the same name. Needs `usesTime`. */
+  /** Applies `command` once at `atMs`. Replaces a timer of the same name. */
   setTimer(name: string, atMs: number, command: C): void
   cancelTimer(name: string): void
   /** Sends an event to the subscribers of `events`. Needs `usesEvents`. */
@@ -50,7 +50,7 @@ const missingTime: PropertyDescriptor = {
 
 type Collected = Pick<Applied<never, unknown, never>, "events" | "timers">
 
-/** Builds the context of one command. `timeMs` is `undefined` if the machine lacks `usesTime`. */
+/** Builds the context of one command. At low feature levels, `timeMs` may be `undefined`. */
 export const make = (
   index: number,
   timeMs: number | undefined,

@@ -26,9 +26,10 @@ import * as PlainContext from "./PlainContext.ts"
  * **Details**
  *
  * `apply` changes `state` and returns the result for the caller. It runs on every server and must
- * do the same everywhere. So it uses only its arguments: no clock, no random numbers and no
- * `await`. Its third argument, a {@link CommandContext}, has the time, timers and events. If
- * `apply` throws, the command fails and changes nothing.
+ * do the same everywhere. So it uses only its arguments, and no `await`. `Date` tells the
+ * leader's time there, and random functions and `fetch` throw. Its third argument, a
+ * {@link CommandContext}, has the time, timers and events. If `apply` throws, the command fails and
+ * changes nothing.
  *
  * `query` answers a question, and changes nothing.
  *
@@ -82,7 +83,7 @@ export interface PlainMachine<
   readonly initial: S
   /** The number of this version of the machine. Set it in version 2 and later. */
   readonly version?: number
-  /** Gives `apply` the leader's time, and lets it set timers. */
+  /** Gives `apply` the time and timers even while servers of the previous release run. */
   readonly usesTime?: boolean
   /** Lets `apply` emit events. */
   readonly usesEvents?: boolean

@@ -1,5 +1,6 @@
 /** The options of a node, with their defaults and checks. */
 import * as Effect from "effect/Effect"
+import * as Struct from "effect/Struct"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as EntryLimit from "../../domain/EntryLimit.ts"
 import * as Settings from "../../domain/Settings.ts"
@@ -60,6 +61,11 @@ export interface Options {
    * the previous program. One member with this option is enough. Default false.
    */
   readonly holdUpgrades?: boolean
+  /**
+   * Starts from a restored archive even if its commands now give other results or events, which may
+   * undo acknowledged commands. Default false.
+   */
+  readonly acceptReplay?: boolean
 }
 
 export type SettingsWithUnits = Durations.WithUnits<ByteSize.WithUnits<Partial<Settings.Settings>>>
@@ -78,6 +84,8 @@ export interface Checked extends Required<Options> {
   readonly settings: Settings.Settings
 }
 
+const switches = { holdUpgrades: false, ignoreMemory: false, acceptReplay: false }
+
 /**
  * Default options, in milliseconds, requests, bytes and subscriptions. With little memory, a node
  * lowers the limits of waiting requests and subscriptions.
@@ -95,7 +103,7 @@ export const defaults = {
 const numbers = Object.keys(defaults) as ReadonlyArray<keyof typeof defaults>
 
 const findProblems = (options: Options & typeof defaults): ReadonlyArray<string> => {
-  const known = { ...defaults, configuration: true, settings: true, holdUpgrades: true, ignoreMemory: true }
+  const known = { ...defaults, ...switches, configuration: true, settings: true }
   const unknown = KnownOptions.problem<object>(options, known, "a node")
   const { membersMax = Settings.defaults.membersMax } = options.settings ?? {}
   const members = Configuration.members(options.configuration).length
@@ -104,8 +112,9 @@ const findProblems = (options: Options & typeof defaults): ReadonlyArray<string>
     : Configuration.problem(options.configuration)
   return [
     ...(unknown === undefined ? [] : [unknown]),
-    ...(typeof options.holdUpgrades === "boolean" ? [] : ["holdUpgrades must be true or false"]),
-    ...(typeof options.ignoreMemory === "boolean" ? [] : ["ignoreMemory must be true or false"]),
+    ...Struct.keys(switches).flatMap((name) =>
+      typeof options[name] === "boolean" ? [] : `${name} must be true or false`
+    ),
     ...numbers
       .filter((name) => !(Number.isSafeInteger(options[name]) && options[name] > 0))
       .map((name) => `${name} must be a whole number above 0, but is ${options[name]}`),
@@ -135,8 +144,7 @@ export const check = (given: WithUnits): Effect.Effect<Checked, SettingsError> =
   const options = {
     ...defaults,
     ...byMemory(),
-    holdUpgrades: false,
-    ignoreMemory: false,
+    ...switches,
     ...withoutUnits<Options>({ ...given, settings })
   }
   const isSmall = logBytesMax(settings) < Settings.defaults.logBytesMax

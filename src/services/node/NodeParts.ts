@@ -32,6 +32,7 @@ import type * as Observers from "./Observers.ts"
 import { BatchClock } from "./own-entries/BatchTimes.ts"
 import { ConsumerOpenings } from "./own-entries/ConsumerOpenings.ts"
 import { refusingForgeries } from "./own-entries/Forgeries.ts"
+import { HandlerChecks } from "./own-entries/HandlerChecks.ts"
 import { KeyAging } from "./own-entries/KeyAging.ts"
 import { KeyRecords } from "./own-entries/KeyRecords.ts"
 import { MachineClocks } from "./own-entries/MachineClocks.ts"
@@ -135,6 +136,7 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   const hosted = hostedBy(machine)
   const clocks = new MachineClocks({
     ...base,
+    levels,
     admit: (entry, due) => !isFrozen(entry) && (memory?.admitTimers(entry, due) ?? true)
   })
   const clock = machine.nodeHooks?.timeSource ?? base.clock
@@ -154,11 +156,16 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
     delivery.consumers.local.onAdded = () => base.offer(ticked)
     return [new ConsumerOpenings({ hosted: one, delivery, transport, isFrozen })]
   })
+  const checks = hosted.all.flatMap((one) => {
+    const handlers = one.machine.nodeHooks?.handlers
+    return handlers === undefined ? [] : [new HandlerChecks({ hosted: one, handlers, levels, now: base.now, isFrozen })]
+  })
   const sources = [
     timelines,
     openings,
     declarations,
     ...consumers,
+    ...checks,
     clocks,
     ...agings,
     ...records,

@@ -30,10 +30,6 @@ export interface NoState extends Callable {
   readonly "a command must succeed with { state, result }": never
 }
 
-export interface NoTime extends Callable {
-  readonly "timers need the option usesTime: true of implement": never
-}
-
 export interface WrongResult<Where> extends Callable {
   readonly "the result does not fit the success of the procedure": Where
 }
@@ -79,15 +75,14 @@ type Or<First, Second> = [First] extends [never] ? Second : First
 
 type OfResult<Found, Expected> = [Found] extends [Expected] ? never : WrongResult<Difference<Found, Expected, "result">>
 
-type OfTransition<T, S, A, C, E, UsesTime> = [T] extends [never] ? never
+type OfTransition<T, S, A, C, E> = [T] extends [never] ? never
   : [T] extends [{ readonly state: unknown }]
-    ? [Field<T, "timers">] extends [true extends UsesTime ? Applied<S, C, A>["timers"] : undefined]
+    ? [Field<T, "timers">] extends [Applied<S, C, A>["timers"]]
       ? [T["state"]] extends [S]
         ? [Field<T, "events">] extends [ReadonlyArray<E> | undefined] ? OfResult<Field<T, "result">, A>
         : WrongEvent<Difference<NonNullable<Field<T, "events">>, ReadonlyArray<E>, "events">>
       : WrongState<Difference<T["state"], S, "state">>
-    : true extends UsesTime ? WrongTimer
-    : NoTime
+    : WrongTimer
   : NoState
 
 type Success<R> = R extends Result.Success<infer A, unknown> ? A : never
@@ -96,30 +91,29 @@ type Failure<R> = R extends Result.Failure<unknown, infer E> ? E : never
 /**
  * The first mistake in `R`, the return type of the handler of `P`. It is `never` if `R` is correct.
  */
-type OfOutcome<R, P extends Procedure, S, C extends Procedure, E, UsesTime> = [R] extends
-  [Result.Result<unknown, unknown>]
+type OfOutcome<R, P extends Procedure, S, C extends Procedure, E> = [R] extends [Result.Result<unknown, unknown>]
   ? [Failure<R>] extends [P["errorSchema"]["Type"]]
-    ? P["_tag"] extends C["_tag"] ? OfTransition<Success<R>, S, P["successSchema"]["Type"], Request<C>, E, UsesTime>
+    ? P["_tag"] extends C["_tag"] ? OfTransition<Success<R>, S, P["successSchema"]["Type"], Request<C>, E>
     : OfResult<Success<R>, P["successSchema"]["Type"]>
   : WrongError<Exclude<Failure<R>, P["errorSchema"]["Type"]>>
   : NoResult
 
-type OfHandler<Given, P extends Procedure, S, C extends Procedure, E, UsesTime> = P extends unknown
-  ? Given extends { readonly [Tag in P["_tag"]]: (...args: never) => infer R } ? OfOutcome<R, P, S, C, E, UsesTime>
+type OfHandler<Given, P extends Procedure, S, C extends Procedure, E> = P extends unknown
+  ? Given extends { readonly [Tag in P["_tag"]]: (...args: never) => infer R } ? OfOutcome<R, P, S, C, E>
   : never
   : never
 
 /**
  * Like `Handlers`, but requires each wrong handler to have the property that describes its mistake.
  */
-export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, UsesTime> =
+export type Explained<Given, S, C extends Procedure, Q extends Procedure, E> =
   // The compiler infers `Given` from this branch, even while some handlers have no types yet.
-  unknown extends Given ? { [Tag in keyof Given]: Given[Tag] } & Handlers<S, C, Q, E, UsesTime>
-    : [OfHandler<Given, C | Q, S, C, E, UsesTime>] extends [never] ? Handlers<S, C, Q, E, UsesTime>
+  unknown extends Given ? { [Tag in keyof Given]: Given[Tag] } & Handlers<S, C, Q, E>
+    : [OfHandler<Given, C | Q, S, C, E>] extends [never] ? Handlers<S, C, Q, E>
     : {
-      readonly [Tag in keyof Handlers<S, C, Q, E, UsesTime>]: Or<
-        OfHandler<Given, Extract<C | Q, { readonly _tag: Tag }>, S, C, E, UsesTime>,
-        Handlers<S, C, Q, E, UsesTime>[Tag]
+      readonly [Tag in keyof Handlers<S, C, Q, E>]: Or<
+        OfHandler<Given, Extract<C | Q, { readonly _tag: Tag }>, S, C, E>,
+        Handlers<S, C, Q, E>[Tag]
       >
     }
 
@@ -131,9 +125,9 @@ export type Explained<Given, S, C extends Procedure, Q extends Procedure, E, Use
  * The first overload is repeated to make four. With at least four overloads, TypeScript 5 prints
  * only the error of the last one; with fewer, it prints the errors of all.
  */
-export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, UsesTime, Implementation> {
-  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
-  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
-  <_Given>(handlers: Handlers<S, C, Q, E, UsesTime>): Implementation
-  <Given>(handlers: Explained<Given, S, C, Q, E, UsesTime>): Implementation
+export interface TakesHandlers<S, C extends Procedure, Q extends Procedure, E, Implementation> {
+  <_Given>(handlers: Handlers<S, C, Q, E>): Implementation
+  <_Given>(handlers: Handlers<S, C, Q, E>): Implementation
+  <_Given>(handlers: Handlers<S, C, Q, E>): Implementation
+  <Given>(handlers: Explained<Given, S, C, Q, E>): Implementation
 }

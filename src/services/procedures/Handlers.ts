@@ -10,18 +10,8 @@ import type { Applied, NeededRoles, Reducer } from "../StateMachine.ts"
 import { type AnyReply, type AnyRequest, failedTag, type Procedure, type Request } from "./Procedures.ts"
 import { withFrames } from "./ShortTraces.ts"
 
-/**
- * The place of a command in the log. `_Note` is a hint that appears in the compiler's error if a
- * handler reads a field that it doesn't get, such as `timeMs`.
- */
-type Position<_Note> = { readonly index: LogIndex; readonly term: Term }
-
-/**
- * The type of `timers` without `usesTime`. No value has this type, so setting timers is a compile
- * error. With `never` instead, the compiler would widen the `_tag` of each timer's command to
- * `string`.
- */
-type WithoutTimers = { readonly "timers need the option usesTime: true of implement": never }
+/** The place of a command in the log, and the leader's time in milliseconds since 1970. */
+type Position = { readonly index: LogIndex; readonly term: Term; readonly timeMs: number }
 
 /**
  * The success of a command's handler. A procedure without `success` needs no `result`.
@@ -29,19 +19,17 @@ type WithoutTimers = { readonly "timers need the option usesTime: true of implem
  * @category models
  * @since 0.5.0
  */
-export type Transition<S, A, C, E, UsesTime> =
+export type Transition<S, A, C, E> =
   & (undefined extends A ? { readonly result?: A } : { readonly result: A })
   & {
     readonly state: S
     /** The events that the command emits. The machine must declare their schema as `event`. */
     readonly events?: ReadonlyArray<E> | undefined
-    /** Needs `usesTime: true`. */
     readonly timers?: Applied<S, C, A>["timers"]
     /** `event` and `timer` exist only to make these misspellings of `events` and `timers` fail. */
     readonly event?: never
     readonly timer?: never
   }
-  & (UsesTime extends true ? unknown : { readonly timers?: WithoutTimers })
 
 /**
  * One pure function for each command and query.
@@ -49,15 +37,13 @@ export type Transition<S, A, C, E, UsesTime> =
  * @category models
  * @since 0.5.0
  */
-export type Handlers<S, C extends Procedure, Q extends Procedure, E = never, UsesTime = false> =
+export type Handlers<S, C extends Procedure, Q extends Procedure, E = never> =
   & {
     readonly [P in C as P["_tag"]]: (
       state: S,
       payload: P["payloadSchema"]["Type"],
-      at:
-        & Position<UsesTime extends true ? unknown : "timeMs needs the option usesTime: true of implement">
-        & (UsesTime extends true ? { readonly timeMs: number } : unknown)
-    ) => Result.Result<Transition<S, P["successSchema"]["Type"], Request<C>, E, UsesTime>, P["errorSchema"]["Type"]>
+      at: Position
+    ) => Result.Result<Transition<S, P["successSchema"]["Type"], Request<C>, E>, P["errorSchema"]["Type"]>
   }
   & {
     readonly [P in Q as P["_tag"]]: (
@@ -72,11 +58,18 @@ export type Handlers<S, C extends Procedure, Q extends Procedure, E = never, Use
  * @category options
  * @since 0.5.0
  */
-export interface ImplementOptions<S, C extends Procedure, Q extends Procedure, UsesTime> {
+export interface ImplementOptions<S, C extends Procedure, Q extends Procedure> {
   readonly state: Schema.Codec<S, unknown>
   readonly initial: NoInfer<S>
-  /** Gives commands the leader's `timeMs`, and lets them set timers. */
-  readonly usesTime?: UsesTime
+  /**
+   * The version of these handlers, by default that of the definition. Set it when you delete the
+   * handlers that `Machine.amend` has replaced.
+   */
+  readonly version?: number
+  /** The edits of handlers that change no possible call. A refused start prints this list. */
+  readonly sameHandlers?: ReadonlyArray<string>
+  /** Gives commands the time and timers even while servers of the previous release run. */
+  readonly usesTime?: boolean
   /** The procedures that need a higher role than `write` for commands, or `read` for queries. */
   readonly roles?: { readonly [Tag in (C | Q)["_tag"]]?: Role }
   /** The commands that make the state no larger. The leader accepts them when memory is full. */
@@ -85,7 +78,7 @@ export interface ImplementOptions<S, C extends Procedure, Q extends Procedure, U
   readonly isFullFor?: (command: Request<C>, state: NoInfer<S>) => boolean
 }
 
-type AnyOptions<S> = ImplementOptions<S, Procedure, Procedure, boolean>
+export type AnyOptions<S> = ImplementOptions<S, Procedure, Procedure>
 
 type Handler = (state: unknown, payload: object, at?: object) => Result.Result<unknown, unknown>
 type Call = (state: unknown, request: AnyRequest, at?: object) => Result.Result<unknown, AnyReply>
@@ -116,21 +109,22 @@ const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
 
 const byTag = (tags: ReadonlyArray<string>): Record<string, true> => Object.fromEntries(tags.map((tag) => [tag, true]))
 
-const optionNames = byTag(["state", "initial", "usesTime", "roles", "shrinks", "isFullFor"])
+const optionNames = byTag(["state", "initial", "version", "sameHandlers", "usesTime", "roles", "shrinks", "isFullFor"])
 
 const fields: ReadonlySet<string> = new Set(["state", "result", "events", "timers"])
 
 /**
- * Throws if a handler returns an unknown field, or timers without `usesTime`. TypeScript allows
- * extra fields in a returned object, so a misspelt `timers` would otherwise be ignored silently.
+ * Throws if a handler returns an unknown field. TypeScript allows extra fields in a returned
+ * object, so a misspelt `timers` would otherwise be ignored silently.
  */
-const checkFields = <S>(tag: string, next: { readonly timers?: unknown }, { usesTime }: AnyOptions<S>): void => {
+const checkFields = (tag: string, next: { readonly timers?: unknown }, at: object): void => {
   for (const name in next) {
     if (!fields.has(name)) {
       throw new TypeError(`the handler ${tag} returns ${name}; use state, result, events and timers`)
     }
   }
-  if (next.timers !== undefined && usesTime !== true) {
+  // Only low feature levels have commands without a time.
+  if (next.timers !== undefined && !("timeMs" in at)) {
     throw new TypeError(`the handler ${tag} returns timers; give implement usesTime: true`)
   }
 }
@@ -150,7 +144,7 @@ export const rulesOf = <S>(
   handlers: object
 ): Rules<S> => {
   KnownOptions.check<object>(options, optionNames, "implement")
-  const { roles, shrinks, ...others } = options
+  const { roles, sameHandlers: _, shrinks, version: __, ...others } = options
   // Check the procedure names in `roles` and `shrinks`. If a name in `roles` were misspelt, the
   // intended procedure would silently need only the default role.
   const tags = byTag(procedures.map(({ _tag }) => _tag))
@@ -170,7 +164,7 @@ export const rulesOf = <S>(
       const { _tag } = command
       const next = propertiesOf(outcome.success) as Partial<Applied<S, AnyRequest, unknown>>
       if (!("state" in next)) throw new TypeError(`the handler ${_tag} must succeed with { state, result }`)
-      checkFields(_tag, next, options)
+      checkFields(_tag, next, at)
       return { state: next.state as S, result: { _tag, value: next.result }, events: next.events, timers: next.timers }
     },
     respond: (state, query) => {

@@ -50,8 +50,7 @@ const watchingMath = <A>(work: () => A, onFraction: (name: string) => void): A =
 }
 
 const problems = {
-  events: "returns events, which servers drop. Give the machine the schema event",
-  timers: "sets timers, which never fire. Give the machine usesTime: true",
+  events: "returns events, so servers fail it. Give the machine the schema event",
   math: "whose last digit differs between versions of Node, so an updated server may compute another state. "
     + "Let the client put the value into the command, or compute it in a query",
   nodeType: "which versions of Node decode differently, so an updated server may compute another state. "
@@ -123,7 +122,7 @@ const watching = <S, C, R, Q, A>(
   definition: Definition,
   note: Note
 ): Reducer<S, C, R, Q, A> => {
-  const { isFullFor, schemas, usesTime } = definition
+  const { isFullFor, schemas } = definition
   const keyedTags = schemas[KeyedCommands.rule]?.tags ?? new Set()
   const inspect = inspectorOf(definition, note)
   return {
@@ -140,7 +139,6 @@ const watching = <S, C, R, Q, A>(
         (name) => blame(name, `calls Math.${name}, ${problems.math}`)
       )
       if (schemas.event === undefined && (next.events?.length ?? 0) > 0) blame("events", problems.events)
-      if (!usesTime && next.timers !== undefined) blame("timers", problems.timers)
       for (const problem of KeyedTimers.problemsOf(next.timers ?? {}, keyedTags)) note(problem, () => problem)
       inspect(before, command, next.state)
       return next

@@ -8,8 +8,7 @@ import { identity } from "effect/Function"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { EntryId } from "../../domain/Entry.ts"
-import { AmbientValues } from "../../services/machine/audit/AmbientValues.ts"
-import { elsewheres } from "../../services/machine/audit/StateAudit.ts"
+import { AmbientValues, elsewheres } from "../../services/machine/audit/AmbientValues.ts"
 import { placesIn } from "../../services/machine/compatibility/AnnouncedLayouts.ts"
 import * as CommandLevels from "../../services/machine/compatibility/CommandLevels.ts"
 import { editedCheck } from "../../services/machine/compatibility/SharedParts.ts"
@@ -191,7 +190,7 @@ export const checkSameRules = (twins: Twins, state: unknown, bytes: Uint8Array, 
  * different servers.
  */
 const checkPure = (name: string, to: Definition, old: unknown, convert: () => string): void => {
-  const servers = [undefined, ...elsewheres(0)].map((elsewhere) => new AmbientValues(elsewhere))
+  const servers = [undefined, ...elsewheres].map((elsewhere) => new AmbientValues(elsewhere))
   const outcomes = new Set(servers.map((ambient) => ambient.during(() => attempted(convert))))
   const readings = [...servers[0]?.readings.values() ?? []]
   demand(outcomes.size === 1, properties.pure, () =>

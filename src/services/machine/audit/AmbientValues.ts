@@ -16,6 +16,17 @@ export interface Elsewhere {
   readonly firstRandom: number
 }
 
+/**
+ * How far a simulated clock is off: fifty years, plus about a third of a year, of a week, of a day,
+ * of an hour, of a minute and of a second, so that every field of a date changes.
+ */
+const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
+
+export const elsewheres: ReadonlyArray<Elsewhere> = [
+  { aheadMs: farMs, firstRandom: 0 },
+  { aheadMs: -farMs, firstRandom: 1 - 2 ** -40 }
+]
+
 export interface Reading {
   readonly source: string
   readonly kind: "clock" | "random"

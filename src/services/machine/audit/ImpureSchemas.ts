@@ -6,7 +6,7 @@ import type { Codec } from "../encoding/ValueCodec.ts"
 import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
 
 export const cure = "Schemas must be pure, because each server decodes a value again, also after a restart. "
-  + "Move the rule into the handler, which gets timeMs with usesTime: true"
+  + "Move the rule into the handler, which gets timeMs"
 
 /**
  * Returns true if a schema has a transformation or a custom check. Effect's built-in checks, such

@@ -1,7 +1,7 @@
 /**
  * Checks the functions of a state machine during tests: states and results must survive encoding
- * and decoding, no function may modify the state that it gets, and no clock or random number may
- * decide what `apply` returns. These checks are too slow for production.
+ * and decoding, no function may modify the state that it gets, and `apply` must return the same on
+ * all servers. These checks are too slow for production.
  */
 import * as Equal from "effect/Equal"
 import * as Formatter from "effect/Formatter"
@@ -11,7 +11,6 @@ import { areSame } from "../../../support/Bytes.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Applied } from "../encoding/TypedForms.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
-import { AmbientValues, type Elsewhere, type Reading } from "./AmbientValues.ts"
 import * as ImpureSchemas from "./ImpureSchemas.ts"
 import { digest, type KnownOutcomes } from "./KnownOutcomes.ts"
 import { isNarrowed } from "./NarrowedResults.ts"
@@ -70,28 +69,6 @@ export const resultProblem = <T>(value: T, codec: Codec<T>): string | undefined 
 export const purity = "the functions of a state machine are pure and match its schemas"
 
 /**
- * How far the simulated clock is off: fifty years, plus about a third of a year, of a week, of a
- * day, of an hour, of a minute and of a second, so that every field of a date changes.
- */
-const farMs = Date.UTC(2020, 4, 2, 8, 20, 20, 333)
-
-/**
- * An `apply` that reads a clock is repeated with a simulated clock. Each such check moves that
- * clock by a further day, hour and minute, so that code which depends on a rare date is found too.
- */
-const strideMs = 90_061_001
-
-export const elsewheres = (repetition: number): ReadonlyArray<Elsewhere> => {
-  const aheadMs = farMs + repetition % 365 * strideMs
-  return [{ aheadMs, firstRandom: 0 }, { aheadMs: -aheadMs, firstRandom: 1 - 2 ** -40 }]
-}
-
-const advice: Readonly<Record<Reading["kind"], string>> = {
-  clock: "Give the machine usesTime: true and read timeMs from the third argument, or put the time into the command",
-  random: "Let the client put random values into the command"
-}
-
-/**
  * Limits the cost of the checks. A small state is checked at every call, a large one less often.
  */
 class Budget {
@@ -113,15 +90,14 @@ class Budget {
 
 type Outcome<S, R> = Result.Result<Applied<S, unknown, R>, unknown>
 
-/** One call of `apply`. `again` repeats it with a new copy of the command. */
-interface Call<S, R> {
+/** One call of `apply`. */
+interface Call<S> {
   readonly at: EntryId
   readonly state: S
   readonly bytes: Uint8Array
   readonly command: unknown
   readonly decode: () => unknown
   readonly encodeEvents: (events: ReadonlyArray<unknown>) => ReadonlyArray<Uint8Array>
-  readonly again: () => Applied<S, unknown, R>
 }
 
 /** Checks one machine. */
@@ -129,10 +105,9 @@ export class Audit<S, R> {
   readonly #state: Codec<S>
   readonly #result: Codec<R>
   readonly #report: (problem: string) => void
-  readonly #budgets = { commands: new Budget(), repetitions: new Budget(), queries: new Budget() }
+  readonly #budgets = { commands: new Budget(), queries: new Budget() }
   readonly #known: KnownOutcomes
   readonly #hasOwnCode: boolean
-  #repetitions = 0
   #problem: string | undefined
 
   constructor(
@@ -154,16 +129,14 @@ export class Audit<S, R> {
   }
 
   /** Runs `apply` with the checks, and passes on its result or its exception. */
-  applying<A extends Applied<S, unknown, R>>(apply: () => A, call: Call<S, R>): A {
+  applying<A extends Applied<S, unknown, R>>(apply: () => A, call: Call<S>): A {
     const { at: { index }, state } = call
     const isChecked = this.#budgets.commands.allows()
     const before = isChecked ? this.#encoded(state, this.#budgets.commands) : undefined
-    const ambient = new AmbientValues()
-    const outcome = ambient.during(() => Result.try(apply))
+    const outcome = Result.try(apply)
     const problem = this.#hasChanged(state, before)
       ? `apply modified its state argument at entry ${index}. Return a new state instead, because a snapshot may still read the old one, and it stays in force if apply throws`
       : (isChecked && this.#hasOwnCode ? this.#impureSchema(outcome, call) : undefined)
-        ?? this.#ambientProblem(ambient, outcome, call)
         ?? (isChecked ? this.#schemaProblem(outcome, index) : undefined)
         ?? (before && this.#disagreement(before, outcome, call))
     if (problem !== undefined) this.#problem = `${problem}\ncommand: ${shown(call.command)}`
@@ -199,7 +172,7 @@ export class Audit<S, R> {
     return answer
   }
 
-  #impureSchema(outcome: Outcome<S, R>, { at, decode, encodeEvents }: Call<S, R>): string | undefined {
+  #impureSchema(outcome: Outcome<S, R>, { at, decode, encodeEvents }: Call<S>): string | undefined {
     const events = Result.getOrUndefined(outcome)?.events ?? []
     const calls = ImpureSchemas.findDependence(() =>
       [formatted(decode()), this.#schemaProblem(outcome, at.index), encodeEvents(events).map(digest)].join()
@@ -216,23 +189,7 @@ export class Audit<S, R> {
     return state && `the state after entry ${index} does not survive a snapshot: ${state}`
   }
 
-  /**
-   * If `apply` has read a clock or random numbers, runs it again with other values. Reading them is
-   * fine, as for a log line or a metric; only a different outcome is a problem.
-   */
-  #ambientProblem({ readings }: AmbientValues, outcome: Outcome<S, R>, call: Call<S, R>): string | undefined {
-    if (readings.size === 0 || !this.#budgets.repetitions.allows()) return undefined
-    const here = this.#textOf(outcome)
-    const isSame = (elsewhere: Elsewhere): boolean =>
-      this.#textOf(new AmbientValues(elsewhere).during(() => Result.try(call.again))) === here
-    if (elsewheres(this.#repetitions++).every(isSame)) return undefined
-    const lines = [...readings.values()].map(({ kind, place, source }) =>
-      `It calls ${source}()${place === undefined ? "" : ` at ${place}`}. ${advice[kind]}`
-    )
-    return [`apply would give another outcome for entry ${call.at.index} on another server.`, ...lines].join("\n")
-  }
-
-  #disagreement(before: Uint8Array, outcome: Outcome<S, R>, { at, bytes }: Call<S, R>): string | undefined {
+  #disagreement(before: Uint8Array, outcome: Outcome<S, R>, { at, bytes }: Call<S>): string | undefined {
     const next = Result.getOrUndefined(outcome)
     const after = next ? this.#encoded(next.state) : undefined
     const call = [at.index, at.term, Reflect.get(at, "timeMs"), digest(before), digest(bytes)].join()
@@ -240,12 +197,6 @@ export class Audit<S, R> {
     if (after === undefined || this.#known.agree(call, `${digest(after)} ${others}`)) return undefined
     return `apply has returned different outcomes for entry ${at.index}, with the same arguments. `
       + "Keep all variables in the state, and put times and random values into the command"
-  }
-
-  #textOf(outcome: Outcome<S, R>): string {
-    if (Result.isFailure(outcome)) return Reply.describe(outcome.failure)
-    const { events, result, state, timers } = { ...outcome.success }
-    return `${this.#encoded(state, this.#budgets.repetitions)?.join()} ${formatted([result, events, timers])}`
   }
 
   #hasChanged(state: S, before: Uint8Array | undefined): boolean {

@@ -4,6 +4,7 @@
  */
 import { firstLevel } from "../../../support/Features.ts"
 import * as ConsumerEntries from "./ConsumerEntries.ts"
+import * as HandlerEntries from "./HandlerEntries.ts"
 import * as KeyEntries from "./KeyEntries.ts"
 import * as SchemaNotes from "./SchemaNotes.ts"
 import * as TimeEntries from "./TimeEntries.ts"
@@ -50,6 +51,13 @@ const kinds: Readonly<Record<string, Kind>> = {
     hook: "versions",
     changesSchema: false
   },
+  handlers: {
+    isMarked: HandlerEntries.isMarked,
+    firstLevel: firstLevel.guardedHandlers,
+    writer: "leader",
+    hook: "versions",
+    changesSchema: false
+  },
   // Consumer entries need an admin token. If the right to write were enough, any writer could make
   // a consumer skip events, or register one that never runs, whose backlog would then block the
   // machine's commands.
@@ -70,7 +78,7 @@ const findMarked = (command: Uint8Array): Kind | undefined => all.find(({ isMark
 export const kindOf = (command: Uint8Array): Kind | undefined => command[0] === 0 ? findMarked(command) : undefined
 
 /**
- * Returns true for entries that carry the time, the aging of idempotency keys or a consumer's
- * position. They don't depend on the machine's schema.
+ * Returns true for entries that don't depend on the machine's schema, such as those with the time
+ * or with a consumer's position.
  */
 export const isBookkeeping = (command: Uint8Array): boolean => kindOf(command)?.changesSchema === false

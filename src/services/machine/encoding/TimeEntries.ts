@@ -33,13 +33,10 @@ export const decode = (command: Uint8Array): number | undefined => {
   return Number.isSafeInteger(timeMs) ? timeMs : undefined
 }
 
-/**
- * Lets the node read a machine's time and timers. A machine has this clock if it uses time or
- * events. The commands of such a machine need the feature level `firstLevel.ownMachines`.
- */
+/** Lets the node read a machine's time and timers. */
 export interface MachineClock {
-  /** False for a machine that has events but doesn't use time. */
-  readonly usesTime: boolean
+  /** Returns true if commands need the time even below `firstLevel.guardedHandlers`. */
+  readonly usesTime: () => boolean
   /** Returns the time of the applied state. */
   readonly timeMs: () => number
   /** Returns the time of the earliest timer, or `Infinity`. */

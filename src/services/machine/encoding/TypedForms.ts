@@ -151,8 +151,8 @@ export interface Applied<S, C, R, E = unknown> {
   readonly state: S
   readonly result: R
   /**
-   * The timers to set or cancel. The machine needs the option `usesTime` for this. Use a `Map` if
-   * the order of the timers matters and their names are numbers, because an object sorts such keys.
+   * The timers to set or cancel. Use a `Map` if the order of the timers matters and their names are
+   * numbers, because an object sorts such keys.
    */
   readonly timers?: TimerChanges<C> | ReadonlyMap<string, TimerChanges<C>[string]> | undefined
   /** The events that the command emits. The machine needs the option `event` for this. */

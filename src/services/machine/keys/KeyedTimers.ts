@@ -1,7 +1,7 @@
 /**
  * Finds timers whose command belongs to a procedure with an idempotency key. Such a command runs
- * without its key, because `apply` never computes keys. It is therefore not deduplicated, and the
- * developer should be warned.
+ * without its key, because `apply` never computes keys. It would therefore run beside a call with
+ * the same key.
  */
 import * as Predicate from "effect/Predicate"
 import type { Applied } from "../encoding/TypedForms.ts"
@@ -14,10 +14,7 @@ const problemOf = (tag: string): string =>
   + `with the same primaryKey both run. Give the timer a procedure without a primaryKey, and let both handlers `
   + "check in the state whether the work is done"
 
-/**
- * Describes the changed timers whose commands have a key. Must never throw, because it runs when
- * the command has already changed the timers.
- */
+/** Describes the changed timers whose commands have a key. */
 export const problemsOf = <C>(changes: Changes<C>, keyedTags: ReadonlySet<string>): ReadonlyArray<string> => {
   const timers: ReadonlyArray<unknown> = changes instanceof Map ? [...changes.values()] : Object.values(changes ?? {})
   return timers.flatMap((timer) => {

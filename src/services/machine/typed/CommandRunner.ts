@@ -5,16 +5,22 @@
  */
 import * as Effect from "effect/Effect"
 import type { EntryId, LogIndex } from "../../../domain/Entry.ts"
+import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import type { Audit } from "../audit/StateAudit.ts"
 import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import type { OutputCheck } from "../encoding/DeepValues.ts"
+import * as HandlerEntries from "../encoding/HandlerEntries.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Encoding } from "../encoding/StateEncoding.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
 import type { Applied, Codecs, Reducer } from "../encoding/TypedForms.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
+import { Freezer } from "../guards/FrozenState.ts"
+import * as HandlerGlobals from "../guards/HandlerGlobals.ts"
+import type { HandlerRecord } from "../guards/HandlerRecord.ts"
+import type { OutcomeSums } from "../guards/OutcomeSums.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
 import { tagOf } from "../keys/KeyedCommands.ts"
@@ -22,72 +28,31 @@ import * as KeyedTimers from "../keys/KeyedTimers.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
 import { tally } from "../sorted/SortedTree.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
-import type { Observer } from "../state/StateContent.ts"
+import { type Observer, unorderedJson } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import * as TimerEventIds from "../subscriptions/TimerEventIds.ts"
+import { type Failure, report, reportUnreadable, withAdvice } from "./FailureReports.ts"
 import { excusedWarning, type LeaderTrust, type Lenient } from "./LeaderTrust.ts"
 import type { ResultSum } from "./ResultSum.ts"
 import type { Timer, Timers } from "./Timers.ts"
 import { decoded, describeUnfit, shortOfResources } from "./TypedMachine.ts"
 import { UnfitReport } from "./UnfitReport.ts"
 
-interface Failure {
-  readonly index: LogIndex
-  readonly message: string
-  readonly cause: unknown
-}
-
-/**
- * Returns the place where an error was thrown. Only the log gets it, because the reply to a command
- * must be the same on all servers.
- */
-const placeOf = (cause: unknown): { readonly at?: string } => {
-  try {
-    const at = cause instanceof Error ? /^ +at (?!\[)(.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
-    return at === undefined ? {} : { at }
-  } catch {
-    return {}
-  }
-}
-
-/**
- * Logs the failed commands of a batch in a single line, because a client may repeat a failing
- * command many times.
- */
-const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void> =>
-  first === undefined ? Effect.void : Effect.annotateLogs(
-    Effect.logWarning(
-      "A command failed in the state machine and changed nothing; this server continues"
-    ),
-    {
-      index: first.index,
-      problem: first.message,
-      ...placeOf(first.cause),
-      ...(others.length === 0 ? {} : { more: others.length, lastIndex: others.at(-1)?.index })
-    }
-  )
-
-const reportUnreadable = (indices: ReadonlyArray<LogIndex>): Effect.Effect<void> =>
-  Effect.annotateLogs(
-    Effect.logWarning(
-      "the schema refuses a committed command, so this server skips it. If it was acknowledged, it is lost here: "
-        + "check that the schema is pure, and reads no clock (docs/operations/recover.md#diverged)"
-    ),
-    { index: indices[0], commands: indices.length }
-  )
-
 const done = Reply.success(new Uint8Array())
 
+const withoutEvents = "the state machine returns events, which reach no subscriber: give it the schema event"
+
 /**
- * Warnings about a program's mistakes. Returning `timers` or `events` without the matching option
- * isn't an error, because existing programs may return fields with these names for their own
- * purposes.
+ * A pure handler can draw a few random numbers through Effect, so only this many commands with
+ * forbidden calls cause a warning.
  */
+const impureCommandsWarned = 20
+
 const warnings = {
-  timers: "the state machine sets timers, which never fire: give it usesTime: true",
-  events: "the state machine returns events, which reach no subscriber: give it the schema event",
+  timers: "the state machine sets timers, which are dropped until its cluster has the next feature level: "
+    + "give it usesTime: true until then",
   keys: "a command has no idempotency key, although its procedure has a primaryKey, so a repetition applies again: "
     + "give every client and server this definition. Commands from before that release are harmless"
 }
@@ -111,6 +76,10 @@ export interface Shared {
   readonly consumers: Consumers
   readonly keys: KeyTable
   readonly trust: LeaderTrust
+  readonly handlers: HandlerRecord
+  readonly outcomes: OutcomeSums
+  /** True if some version has the option `usesTime`. */
+  readonly isTimeStated: boolean
 }
 
 interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
@@ -123,14 +92,20 @@ interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "i
   readonly timers: Timers<C>
   /** Encodes an event again, so that equal events have equal bytes. */
   readonly sortedEvent: (bytes: Uint8Array) => Uint8Array
+  /** The values of such a machine are JSON, and its handlers get a draft instead of the state. */
+  readonly isPlainObject: boolean
+  readonly outcomeLayout: string
 }
 
 export class CommandRunner<S, C, R> {
   readonly #parts: Parts<S, C, R>
   readonly #warnings = new Set<string>()
   readonly #unreadable: Array<LogIndex> = []
+  readonly #freezer = new Freezer()
   #loggedWarnings = 0
-  state: S
+  #impureCommands = 0
+  #state: S
+  #isFrozen = false
   rules: Rules = rulesAt(0)
   /**
    * A checksum of the results, with which a restarted server checks that replaying its log gives
@@ -156,7 +131,32 @@ export class CommandRunner<S, C, R> {
 
   constructor(parts: Parts<S, C, R>) {
     this.#parts = parts
-    this.state = parts.initial
+    this.#state = parts.initial
+  }
+
+  get state(): S {
+    return this.#state
+  }
+
+  set state(state: S) {
+    this.#state = state
+    this.#isFrozen = false
+  }
+
+  /** Freezes a state that no command has made, such as a restored one. */
+  readonly freeze: Effect.Effect<void> = Effect.suspend(() => {
+    const { state } = this
+    if (this.#isFrozen || this.#parts.isPlainObject) return Effect.void
+    return Effect.map(SlicedWork.run(Freezer.whole(state)), () => void (this.#isFrozen = Object.is(state, this.#state)))
+  })
+
+  /**
+   * True if handlers get the time. At low feature levels, that took the option `usesTime`. If the
+   * program has dropped that option, the time entries in its log show that it had it.
+   */
+  get #hasTime(): boolean {
+    const { isTimeStated, timers, usesTime } = this.#parts
+    return this.rules.guardsHandlers || usesTime || (!isTimeStated && timers.timeMs !== undefined)
   }
 
   /**
@@ -170,17 +170,31 @@ export class CommandRunner<S, C, R> {
     return trust.isInForce && filters.size > 0 ? { ...encoding, excused: filters } : encoding
   }
 
+  /** Below the feature level that refuses such a call, warns of it, because a level never falls. */
+  readonly #onImpure = (name: string): void => {
+    if (++this.#impureCommands !== impureCommandsWarned) return
+    this.warn(`${HandlerGlobals.refusalOf(name)}. Such commands will fail once all servers have this release of Titan`)
+  }
+
+  #handle(command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
+    const { apply, lenient, timers } = this.#parts
+    const { state } = this
+    if (!this.rules.guardsHandlers) return HandlerGlobals.watching(() => apply(state, command, at), this.#onImpure)
+    // Decode the command again for a second run, because the first may have changed it.
+    const run = (isRepeated: boolean) => apply(state, isRepeated ? lenient.trusted.decode(bytes) : command, at)
+    return HandlerGlobals.guarding(timers.timeMs ?? 0, run)
+  }
+
   /**
    * Applies a command under a test's audit. This is a separate method because inside `#execute`,
    * its closures would allocate memory for every command.
    */
   #audited(audit: Audit<S, R>, command: C, bytes: Uint8Array, at: EntryId): Applied<S, C, R> {
-    const { apply, codecs, history } = this.#parts
-    const { state } = this
+    const { codecs, history } = this.#parts
     const decode = (): C => codecs.command.decode(bytes)
     const encodeEvents: EventHistory["encode"] = (events) => history.encode(events)
-    const again = (): Applied<S, C, R> => apply(state, decode(), at)
-    return audit.applying(again, { at, state, bytes, command, decode, encodeEvents, again })
+    const call = { at, state: this.state, bytes, command, decode, encodeEvents }
+    return audit.applying(() => this.#handle(decode(), bytes, at), call)
   }
 
   #runOf(bytes: Uint8Array, at: Committed, run: Omit<Run, "bytes" | "isTimer" | "state" | "version">): Run {
@@ -202,31 +216,53 @@ export class CommandRunner<S, C, R> {
     return command
   }
 
+  /** Fails a command whose timers or events would go wrong. Low feature levels only warn. */
+  #checkOutputs({ events, timers }: Applied<S, C, R>): void {
+    const { history, keyedTags } = this.#parts
+    const hasEvents = (events?.length ?? 0) > 0
+    const problem = hasEvents && !history.hasEvents
+      ? withoutEvents
+      : timers !== undefined && keyedTags?.size
+      ? KeyedTimers.problemsOf(timers, keyedTags)[0]
+      : undefined
+    if (problem === undefined) return
+    if (this.rules.guardsHandlers) throw new TypeError(problem)
+    this.warn(problem)
+  }
+
   /** Keeps a command's timers and events, and returns the events. If it throws, it keeps none. */
   #keepOutputs(next: Applied<S, C, R>, at: Committed, fired: Timer | undefined): Run["events"] {
-    const { history, keyedTags, sortedEvent, timers, usesTime } = this.#parts
+    const { history, sortedEvent, timers } = this.#parts
     const { hasEventPositions, hasTimerEventIds, hasTimersAndEvents } = this.rules
     const events = next.events === undefined || !hasTimersAndEvents ? undefined : history.encode(next.events)
     const timerIds = fired !== undefined && hasTimerEventIds && events?.length
       ? TimerEventIds.idsOf(fired, events.map(sortedEvent))
       : undefined
-    if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
-    if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
-    if (next.timers !== undefined && usesTime) {
-      // Keep this the last step that can throw. `timers.change` makes all of its changes or none,
-      // so a failed command leaves nothing behind.
+    // Keep this the last step that can throw. `timers.change` makes all of its changes or none, so
+    // a failed command leaves nothing behind.
+    if (next.timers !== undefined) {
       timers.change(next.timers, hasTimerEventIds ? TimerEventIds.originOf(at, fired) : undefined)
-      if (keyedTags?.size) {
-        for (const problem of KeyedTimers.problemsOf(next.timers, keyedTags)) this.#warnings.add(problem)
-      }
     }
     if (events !== undefined) history.add(events, hasEventPositions ? at.term : 0, timerIds)
     return events
   }
 
+  #withoutTimers(next: Applied<S, C, R>): Applied<S, C, R> {
+    this.warn(warnings.timers)
+    return { ...next, timers: undefined }
+  }
+
+  #sumUp({ result }: Applied<S, C, R>, reply: Uint8Array, events: Run["events"] = []): void {
+    const { isPlainObject, outcomes, sortedEvent } = this.#parts
+    // JSON keeps the order of fields, which a harmless edit may change.
+    outcomes.add(isPlainObject && typeof result === "object" ? unorderedJson(result) : reply)
+    for (const event of events) outcomes.add(isPlainObject ? sortedEvent(event) : event)
+  }
+
   /** Runs the command of the timer `fired`, if given, and otherwise the entry's own command. */
   #execute(at: Committed, failures: Array<Failure>, fired?: Timer): Uint8Array {
-    const { apply, checkDepth, codecs, keyedTags, lenient, timers, trust, usesTime } = this.#parts
+    const { checkDepth, codecs, keyedTags, lenient, outcomeLayout, outcomes, timers, trust } = this.#parts
+    const { guardsHandlers } = this.rules
     const bytes = (fired ?? at).command
     const { index, term } = at
     const checked = decoded(codecs.command, bytes, at)
@@ -242,18 +278,24 @@ export class CommandRunner<S, C, R> {
     this.applied.commands++
     this.applied.bytes += bytes.length
     const before = this.state
-    const place = usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
+    if (guardsHandlers) outcomes.begin(outcomeLayout)
+    const hasTime = this.#hasTime
+    const place = hasTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at
     let unencoded: unknown
     try {
-      const next: Applied<S, C, R> = this.audit === undefined || trust.isTrusting
-        ? apply(before, command.value, place)
+      const returned = this.audit === undefined || trust.isTrusting
+        ? this.#handle(command.value, bytes, place)
         : this.#audited(this.audit, command.value, bytes, place)
+      const next = hasTime || returned?.timers === undefined ? returned : this.#withoutTimers(returned)
       if (this.rules.limitsDepth) checkDepth?.(next)
       unencoded = next.result
       const reply = Reply.of(lenient.result, next.result)
       unencoded = undefined
+      this.#checkOutputs(next)
+      if (this.#isFrozen) this.#freezer.freeze(next.state, before)
       const events = this.#keepOutputs(next, at, fired)
-      this.state = next.state
+      this.#state = next.state
+      if (guardsHandlers) this.#sumUp(next, reply, events)
       this.results?.add(index, reply)
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
       this.runs?.push(
@@ -262,7 +304,8 @@ export class CommandRunner<S, C, R> {
       return reply
     } catch (cause) {
       if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
-      const logged = describeUnfit(command.value, unencoded, cause)
+      const described = describeUnfit(command.value, unencoded, cause)
+      const logged = guardsHandlers ? withAdvice(described) : described
       failures.push({ index, message: logged, cause })
       const message = this.rules.namesUnfitResults ? logged : Reply.describe(cause)
       const reply = Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
@@ -293,7 +336,7 @@ export class CommandRunner<S, C, R> {
    */
   #applyMarked(committed: Committed, failures: Array<Failure>): Uint8Array {
     const { command } = committed
-    const { consumers, keys, version } = this.#parts
+    const { consumers, handlers, keys, outcomes, version } = this.#parts
     const { hasConsumers, hasKeyRecords, hasKeys, hasTimersAndEvents } = this.rules
     const execute = (): Uint8Array => this.#execute(committed, failures)
     if (KeyEntries.isKeyed(command)) return hasKeys ? keys.answer(command, version, execute) : Reply.unreadable
@@ -304,6 +347,12 @@ export class CommandRunner<S, C, R> {
     const record = hasKeyRecords ? KeyEntries.recordIn(command) : undefined
     if (record !== undefined) {
       keys.record = record
+      return done
+    }
+    const check = this.rules.guardsHandlers ? HandlerEntries.decode(command) : undefined
+    if (check !== undefined) {
+      if (check._tag === "Sums") outcomes.apply(check, committed.index)
+      else if (check.version === version) handlers.apply(check)
       return done
     }
     const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined
@@ -325,6 +374,8 @@ export class CommandRunner<S, C, R> {
 
   readonly apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
+      const mustFreeze = this.rules.guardsHandlers && !this.#isFrozen && !this.#parts.isPlainObject
+      if (mustFreeze) return Effect.andThen(this.freeze, this.apply(commands))
       const failures: Array<Failure> = []
       const { entries } = tally
       const results = commands.map((committed) => this.#applyOne(committed, failures))

@@ -8,9 +8,10 @@ import { propertiesOf } from "../../../support/Properties.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe } from "../encoding/SchemaLayout.ts"
 import type { Reducer } from "../encoding/TypedForms.ts"
+import type * as HandlerRecord from "../guards/HandlerRecord.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateContent } from "../state/StateContent.ts"
-import { type Contract, type Conversions, following } from "./Contract.ts"
+import { type Contract, type Conversions, following, repeatedUpTo, type Versions } from "./Contract.ts"
 import type { OwnLimit } from "./TypedGrowth.ts"
 
 /**
@@ -21,12 +22,23 @@ export type ConversionsArgument<S1, S2, C1, C2, E1, E2> = [S1] extends [S2]
   ? [conversions?: NoInfer<Conversions<S1, S2, C1, C2, E1, E2>>]
   : [conversions: NoInfer<Conversions<S1, S2, C1, C2, E1, E2>> & { readonly state: {} }]
 
+/**
+ * The option that names the version of a machine's clients. It is lower than that of the handlers
+ * after `Machine.amend`, which changes no schema.
+ */
+export const clientVersion: unique symbol = Symbol.for("titan/ClientVersion")
+
 export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, A = unknown>
   extends Contract<C, R, Q, A>, OwnLimit<S, C>
 {
-  readonly schemas: Contract<C, R, Q, A>["schemas"] & { readonly state: Schema.Codec<S, unknown> }
+  readonly schemas: Contract<C, R, Q, A>["schemas"] & {
+    readonly state: Schema.Codec<S, unknown>
+    readonly [HandlerRecord.key]?: HandlerRecord.OwnMarks
+    readonly [clientVersion]?: number
+  }
   readonly content: StateContent<S>
   readonly reducer: Reducer<S, C, R, Q, A>
+  /** Gives handlers the time even below the feature level from which all have it. */
   readonly usesTime: boolean
   /**
    * Returns the machine's functions that say which feature level and role a request needs, and
@@ -38,6 +50,12 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
 
 /** Consecutive versions, the oldest first. */
 export type Chain = Arr.NonEmptyReadonlyArray<Definition>
+
+/** Returns the versions that clients may have, including amended ones that have left the program. */
+export const contractsOf = ([first, ...later]: Chain): Versions => [
+  ...repeatedUpTo({ ...first, version: first.schemas[clientVersion] ?? first.version }, first.version),
+  ...later
+]
 
 /**
  * The property under which a machine carries its versions. The symbol is in the global registry,

@@ -3,13 +3,14 @@ import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
-import { KnownOutcomes } from "../audit/KnownOutcomes.ts"
+import { digest, KnownOutcomes } from "../audit/KnownOutcomes.ts"
 import { Audit } from "../audit/StateAudit.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
 import { outputCheckOf } from "../encoding/DeepValues.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted, unordered } from "../encoding/StateEncoding.ts"
+import type { OutcomeSums } from "../guards/OutcomeSums.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
@@ -155,25 +156,27 @@ function* schedule(timers: ReadonlyArray<Timer>): Generator<Uint8Array> {
 const presentValuesOf = <S, C, R, Q, A>(
   { content, schemas, version }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
-  timers: Timers<C>
+  timers: Timers<C>,
+  outcomes: OutcomeSums
 ): Version["hashing"]["capturePresent"] => {
   let outline: ReturnType<typeof StateOutline.of>
   return Effect.sync(() => {
     outline ??= StateOutline.of(schemas.state, JSON.stringify([1, version, isJsonText(schemas.state)]))
     const state = content.writeSortedCopy(held.state, held.hashed("hashedCopy"), refuseUnfit)
     const part = { name: timers.name, capture: () => schedule(timers.all()) }
-    return outline && { outline, content: ReducerContent.write([part], state) }
+    return outline && { outline, content: ReducerContent.write([part, ...outcomes.hashed()], state) }
   })
 }
 
 /**
- * Builds the hashes of a machine's state. They leave out events, because events follow from the
- * states, and healthy servers may keep different ones.
+ * Builds the hashes of a machine's state. They leave out the kept events, because healthy servers
+ * may keep different ones. `outcomes` shows whether all results and events were the same.
  */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
   held: CommandRunner<S, C, R>,
-  timers: Timers<C>
+  timers: Timers<C>,
+  outcomes: OutcomeSums
 ): Omit<Version["hashing"], "capturePresent"> => ({
   version: JSON.stringify([hashFormat(schemas), describe(schemas.state), describe(schemas.command), usesTime]),
   replay: () =>
@@ -188,11 +191,14 @@ const hashingOf = <S, C, R, Q, A>(
       ])
     },
   capture: Effect.sync(() =>
-    ReducerContent.write([timers], content.write(held.state, held.hashed("comparison"), held.onTree))
+    ReducerContent.write(
+      [timers, ...outcomes.hashed()],
+      content.write(held.state, held.hashed("comparison"), held.onTree)
+    )
   ),
   captureSorted: Effect.sync(() =>
     ReducerContent.write(
-      [sortedTimers(timers, schemas.command, isJsonText(schemas.state))],
+      [sortedTimers(timers, schemas.command, isJsonText(schemas.state)), ...outcomes.hashed()],
       content.writeSortedCopy(held.state, held.hashed("hashedCopy"))
     )
   )
@@ -217,6 +223,13 @@ const withoutOrder = (
   }
 })
 
+/** Returns the `layout` of a version's sums. Equal outcomes must have equal bytes under one layout. */
+const outcomeLayoutOf = ({ schemas: { event, result, state } }: Definition): string => {
+  const parts = event === undefined ? [result] : [result, event]
+  const isUnstable = [state, ...parts].some(UnstableKeys.areIn)
+  return isUnstable ? "" : digest(new TextEncoder().encode(JSON.stringify(parts.map(describe)))).slice(0, 8)
+}
+
 export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
   const lenient = shared.trust.codecsOf(definition)
@@ -225,15 +238,16 @@ export const make = (definition: Definition, shared: Shared): Version => {
   const checkDepth = outputCheckOf({
     result: [schemas.result, lenient.result],
     events: [schemas.event, lenient.event],
-    timers: [usesTime ? schemas.command : undefined, lenient.timer]
+    timers: [schemas.command, lenient.timer]
   })
   const sortedEvent = eventSorter(schemas, lenient)
   const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth, sortedEvent }
-  const held = new CommandRunner({ ...reducer, ...shared, ...parts })
+  const forGuards = { isPlainObject: isJsonText(schemas.state), outcomeLayout: outcomeLayoutOf(definition) }
+  const held = new CommandRunner({ ...reducer, ...shared, ...parts, ...forGuards })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {
-    ...hashingOf(definition, held, timers),
-    capturePresent: presentValuesOf(definition, held, timers)
+    ...hashingOf(definition, held, timers, shared.outcomes),
+    capturePresent: presentValuesOf(definition, held, timers, shared.outcomes)
   }
   const format = makeFormat(held.apply, schemas, codecs, lenient, shared.trust)
   return {

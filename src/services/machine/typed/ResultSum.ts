@@ -15,6 +15,14 @@ const mix = (hash: number, value: number): number => {
   return product ^ (product >>> 15)
 }
 
+/** Logs store these hashes (`OutcomeSums.ts`), so never change them. */
+export const hashOf = (seed: number, bytes: Uint8Array): number => {
+  let hash = mix(seed, bytes.length)
+  if (bytes.length >= shortBytes) return mix(hash, crc32(bytes))
+  for (let at = 0; at < bytes.length; at++) hash = mix(hash, bytes[at] as number)
+  return hash
+}
+
 export class ResultSum {
   /**
    * The sum of the results' hashes, modulo 2³². Subtracting an earlier value from a later one gives
@@ -23,9 +31,6 @@ export class ResultSum {
   value = 0
 
   add(index: LogIndex, reply: Uint8Array): void {
-    let hash = mix(index, reply.length)
-    if (reply.length >= shortBytes) hash = mix(hash, crc32(reply))
-    else for (let at = 0; at < reply.length; at++) hash = mix(hash, reply[at] as number)
-    this.value = (this.value + hash) | 0
+    this.value = (this.value + hashOf(index, reply)) | 0
   }
 }

@@ -5,6 +5,7 @@
 import { memoize } from "effect/Function"
 import * as Schema from "effect/Schema"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import * as HandlerEntries from "../encoding/HandlerEntries.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import { understood } from "../encoding/Reply.ts"
 import * as TimeEntries from "../encoding/TimeEntries.ts"
@@ -19,6 +20,7 @@ export const make = ({ codecs, schemas }: Definition, held: { readonly state: un
     if (timeMs !== undefined) return { timeMs }
     const keyRecord = KeyEntries.recordIn(bytes)
     if (keyRecord !== undefined) return { keyRecord }
+    if (HandlerEntries.isMarked(bytes)) return { handlers: HandlerEntries.decode(bytes) }
     if (KeyEntries.isAging(bytes)) return { keysAgeByMs: KeyEntries.elapsedIn(bytes) }
     if (ConsumerEntries.isMarked(bytes)) return { consumer: ConsumerEntries.decode(bytes) }
     return encoderOf(schemas.command)(codecs.command.decode(bytes))

@@ -161,7 +161,7 @@ export class Timers<C> implements Part {
    */
   change(changes: Changes<C>, origin?: string): void {
     // No log entry has set the machine's time yet, so this command was written before the program
-    // had `usesTime`. Ignore its timers, because servers that started from a later snapshot don't
+    // used the time. Ignore its timers, because servers that started from a later snapshot don't
     // have them either.
     if (this.timeMs === undefined) return
     const added: Array<Timer> = []

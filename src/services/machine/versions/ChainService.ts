@@ -14,7 +14,7 @@ import type { MachineClock } from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
-import type { Delivery, NodeHooks } from "../interface/NodeHooks.ts"
+import type { Delivery, HandlerHooks, NodeHooks } from "../interface/NodeHooks.ts"
 import * as PromptQueries from "../interface/PromptQueries.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import type { UpgradeHooks } from "../interface/UpgradeHooks.ts"
@@ -27,7 +27,7 @@ import { isJsonText } from "../state/StateContent.ts"
 import * as UnstableKeys from "../state/UnstableKeys.ts"
 import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { versionSchemasOf } from "../typed/Contract.ts"
-import type { Chain } from "../typed/Definition.ts"
+import { type Chain, contractsOf } from "../typed/Definition.ts"
 import * as KeyChanges from "../typed/KeyChanges.ts"
 import { ResultSum } from "../typed/ResultSum.ts"
 import { KeyMatching } from "./KeyMatching.ts"
@@ -40,32 +40,18 @@ import { RunningVersion } from "./RunningVersion.ts"
 const switchPatienceMs = 600_000
 
 const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
-  usesTime,
+  usesTime: () => usesTime || running.current.timers.timeMs !== undefined,
   timeMs: () => running.current.timers.timeMs ?? 0,
   dueMs: () => running.current.timers.dueMs,
   sampleDue: (timeMs) => running.current.timers.sampleDue(timeMs)
 })
 
-/**
- * Returns the warning for timers that remain in a machine without `usesTime`. If the machine has
- * events, its time still advances, so the timers still fire.
- */
-const leftTimers = (hasEvents: boolean): string =>
-  (hasEvents
-    ? "the state machine has waiting timers, which still fire, but without usesTime no handler gets timeMs or can cancel them. "
-    : "the state machine has waiting timers, which never fire without usesTime. ")
-  + "Give it usesTime: true again, and keep that until all timers have fired or are cancelled"
-
-/**
- * Warns after a restore that finds timers in a machine without `usesTime`. The restore doesn't
- * fail, because a snapshot from an earlier release may have such timers, and its server must still
- * start.
- */
-const warningOfTimers = (running: RunningVersion, hasEvents: boolean): Service["restore"] => (content) =>
-  Effect.tap(running.restore(content), () => {
-    const timers = running.current.timers.size
-    return timers === 0 ? Effect.void : Effect.annotateLogs(Effect.logWarning(leftTimers(hasEvents)), { timers })
-  })
+const handlersOf = (running: RunningVersion): HandlerHooks => ({
+  enforce: () => void (running.handlers.isEnforced = running.current.held.audit === undefined),
+  problemWith: (record) => running.handlers.problemWith(record),
+  marksDue: () => running.handlers.entryDue(running.number),
+  outcomes: running.outcomes
+})
 
 const purityOf = (running: RunningVersion): NonNullable<NodeHooks["purity"]> => {
   const mayBeImpure = running.all.some(({ definition: { schemas } }) =>
@@ -184,7 +170,7 @@ const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMat
       ? matching.match(running.current.definition, command, isOfLaterVersion)
       : undefined
   const hasKeys = chain.some((one) => one.schemas[KeyedCommands.rule]?.keyOf !== undefined)
-  return { ...versionSchemasOf(chain), running: () => running.number, ...(hasKeys && { matchKey }) }
+  return { ...versionSchemasOf(contractsOf(chain)), running: () => running.number, ...(hasKeys && { matchKey }) }
 }
 
 const deliveryOf = (running: RunningVersion, chain: Chain, { recordOf, used }: KeyMatching): Delivery => {
@@ -227,7 +213,14 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
 
 export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
   const warn = (text: string): void => running.current.held.warn(text)
-  const matching = new KeyMatching(chain, versionSchemasOf(chain).convert, running.keys, keyRecordsOf(chain), warn)
+  const contracts = contractsOf(chain)
+  const matching = new KeyMatching(
+    contracts,
+    versionSchemasOf(contracts).convert,
+    running.keys,
+    keyRecordsOf(chain),
+    warn
+  )
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()
   const usesTime = chain.some((definition) => definition.usesTime)
@@ -246,8 +239,8 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
         history.renumber(renumbering)
       }),
     snapshot: running.snapshot,
-    restore: usesTime ? running.restore : warningOfTimers(running, hasEvents),
-    ...(usesTime && { limits: () => running.current.timers.limits() }),
+    restore: running.restore,
+    limits: () => usesTime || running.current.timers.size > 0 ? running.current.timers.limits() : [],
     ...(levels && { levels }),
     ...admissionOf(running, hasEvents),
     audit: (report, observe, cluster) => {
@@ -272,7 +265,8 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
         if (rules.hasTimersAndEvents) history.advance(index)
         history.publish()
       },
-      clocks: usesTime || hasEvents ? [clockOf(running, usesTime)] : [],
+      clocks: [clockOf(running, usesTime)],
+      handlers: handlersOf(running),
       stateInHeap: memoryOf(running),
       delivery: deliveryOf(running, chain, matching),
       purity: purityOf(running),

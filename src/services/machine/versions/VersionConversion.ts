@@ -83,7 +83,6 @@ export const state = (
 }
 
 function* convertingTimers(previous: Definition, next: Definition, old: ReadonlyArray<Timer>) {
-  if (old.length > 0 && !next.usesTime) throw new Error(`version ${next.version} needs usesTime: true`)
   const convert = commandConverter(previous, next)
   const pace = new SlicedWork.Pace()
   const all: Array<Timer> = []

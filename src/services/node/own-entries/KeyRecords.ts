@@ -12,7 +12,6 @@ import type { Proposal } from "../../../domain/Event.ts"
 import type { LeaderState } from "../../../domain/NodeState.ts"
 import { keysName } from "../../machine/compatibility/AnnouncedLayouts.ts"
 import * as KeyEntries from "../../machine/encoding/KeyEntries.ts"
-import { voided } from "../../machine/encoding/TimeEntries.ts"
 import type { Delivery, Hosted } from "../../machine/interface/NodeHooks.ts"
 import { findObstacle } from "../cluster/MemberSupport.ts"
 import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
@@ -99,12 +98,6 @@ export class KeyRecords implements Source {
       holders: hold.holders(state)
     })
     return obstacle === undefined
-  }
-
-  voided(bytes: Uint8Array): Uint8Array {
-    const { hosted } = this.#parts
-    const command = hosted.commandIn(bytes)
-    return command !== undefined && KeyEntries.isKeyed(command) ? hosted.addressed(voided) : bytes
   }
 
   needsBatch(state: LeaderState): boolean {

@@ -1,13 +1,15 @@
-/** Writes the leader's time into the log, for the machines that use it (`TimeEntries.ts`). */
+/** Writes the leader's time into the log, for the machines with handlers (`TimeEntries.ts`). */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proposal } from "../../../domain/Event.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
+import { firstLevel } from "../../../support/Features.ts"
 import * as TimeEntries from "../../machine/encoding/TimeEntries.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { monotonicMs } from "../../time/MonotonicClock.ts"
 import * as Timer from "../../time/Timer.ts"
+import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
 import type { NodeBase } from "../NodePart.ts"
 import type { OwnEntry, Source } from "./OwnEntries.ts"
 
@@ -32,6 +34,7 @@ const sleepMsMax = 86_400_000
 const rateWhileAhead = 0.95
 
 interface Parts extends Pick<NodeBase, "clock" | "machine" | "now"> {
+  readonly levels: Pick<FeatureLevels, "titanLevel">
   /**
    * Returns false if the time entry that fires due timers must wait, because memory is full or a
    * switch of versions is under way. `due` returns the commands of some of these timers.
@@ -136,11 +139,13 @@ export class MachineClocks implements Source {
    * Returns a time entry for each machine that has due timers, or a command in this batch that
    * needs the time.
    */
-  entriesDue(_: NodeState, commands: ReadonlyArray<Proposal>, hasAsked: boolean): ReadonlyArray<OwnEntry> {
+  entriesDue(state: NodeState, commands: ReadonlyArray<Proposal>, hasAsked: boolean): ReadonlyArray<OwnEntry> {
     const entries: Array<OwnEntry> = []
     for (const time of this.#times) {
-      const hasCommands = commands.some(({ bytes }) => time.isFor(bytes))
-      if ((hasCommands && time.machine.usesTime) || (hasAsked && time.admitDue())) entries.push(time.entry())
+      const usesTime = time.machine.usesTime() || this.#parts.levels.titanLevel(state) >= firstLevel.guardedHandlers
+      if ((usesTime && commands.some(({ bytes }) => time.isFor(bytes))) || (hasAsked && time.admitDue())) {
+        entries.push(time.entry())
+      }
     }
     return entries
   }

@@ -18,6 +18,7 @@ import type { NodeBase } from "../NodePart.ts"
 import type { ApplyMonitor } from "../stalls/ApplyMonitor.ts"
 import * as BinaryFormat from "./BinaryFormat.ts"
 import * as CheckedReplay from "./CheckedReplay.ts"
+import * as EditedHandlers from "./EditedHandlers.ts"
 import * as HeldWrites from "./HeldWrites.ts"
 import { newNumbering } from "./NewNumbering.ts"
 import * as Replay from "./Replay.ts"
@@ -69,10 +70,11 @@ export const recover = Effect.fnUntraced(function*(
       ? Effect.filterOrElse(
         Applier.restoreLatest({ stateMachine, openSnapshot: storage.openSnapshot }),
         ({ needsReplay }) => needsReplay !== true,
-        () => Replay.run(stateMachine, storage, stored.snapshot)
+        () => Replay.run(stateMachine, storage, stored.snapshot, options.acceptReplay)
       )
       : Effect.succeed({ last: origin, sessions: new Sessions(), isInitial: false })
   yield* FeatureLevels.check(given, stored.entries)
+  yield* EditedHandlers.enforce(given)
   const aheadIndex = yield* StartupCheck.reopen(given, stored)
   const held = HeldWrites.make(unwatched(storage, applyMonitor))
   const { machine, recovered, restored, schemas } = yield* StartupCheck.open(
@@ -82,6 +84,7 @@ export const recover = Effect.fnUntraced(function*(
     NewServer.corrected(storage, stored, options.configuration),
     restore
   )
+  yield* EditedHandlers.checkLog(machine, recovered)
   yield* SchemaPurity.check(machine, recovered)
   const adapted = NodeMachine.adapt(machine)
   const expected = restored.isInitial ? undefined : yield* CheckedReplay.findExpected(storage, recovered)

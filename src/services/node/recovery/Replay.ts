@@ -30,6 +30,7 @@ import { monotonicMs } from "../../time/MonotonicClock.ts"
 import { restoreContent, type Restored } from "../apply/Applier.ts"
 import { Batch, entriesMaxAfter, untilLevel } from "../apply/EntryBatch.ts"
 import * as FeatureLevels from "../cluster/FeatureLevels.ts"
+import * as EditedHandlers from "./EditedHandlers.ts"
 import * as ReplayContent from "./ReplayContent.ts"
 import * as ReplayErrors from "./ReplayErrors.ts"
 
@@ -178,11 +179,12 @@ const otherStorage = (path: string): StorageError =>
  * one of the resulting state.
  */
 export const run = Effect.fnUntraced(
-  function*(machine: Machine, storage: Storage["Service"], placeholder: Snapshot) {
+  function*(machine: Machine, storage: Storage["Service"], placeholder: Snapshot, acceptsDifferences = false) {
     const { decodeEntries } = storage
     const reader = yield* storage.openSnapshot
     if (decodeEntries === undefined || reader === undefined) return yield* otherStorage(storage.identity.nodeId)
     const { levelMin, sessions, ...replayed } = yield* apply(machine, { content: reader.content, decodeEntries })
+    if (!acceptsDifferences) yield* EditedHandlers.checkReplay(machine)
     const { configuration, last } = placeholder
     const level = ReplayContent.levelAtLeast(replayed.level, levelMin, last.index)
     if (level !== undefined && level !== replayed.level) FeatureLevels.tell(machine, level)

@@ -57,8 +57,7 @@ class Run implements Session {
       number,
       (typeof procedures.commands)[0],
       (typeof procedures.queries)[0],
-      number,
-      false
+      number
     > = {
       ...handlers,
       Pay: (state, payment, at) => {

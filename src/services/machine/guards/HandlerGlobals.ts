@@ -1,0 +1,186 @@
+/// <reference lib="esnext.temporal" />
+/**
+ * Makes the clocks, the random functions and `fetch` behave alike on all servers while a command's
+ * handler runs. `Date` and `Temporal.Now` tell the leader's time, stopwatches stand still, and the
+ * others throw, which fails the command. Outside of handlers, each function works as before.
+ *
+ * Clocks don't throw, because servers would then differ if only one of them had a logger that reads
+ * the clock. Random values are not drawn from a seed, because people use them as secrets.
+ */
+
+type Method = (this: unknown, ...given: Array<unknown>) => unknown
+
+/**
+ * `Watching` only notes forbidden calls. `Warming` is a handler's first run, which refuses all of
+ * them but `Math.random`.
+ */
+type Mode = "Off" | "Watching" | "Warming" | "Strict"
+
+let mode: Mode = "Off"
+let timeMs = 0
+/** The forbidden function that the running handler has called without being refused. */
+let called: string | undefined
+
+export const refusalOf = (name: string): string =>
+  `a command's handler must not call ${name}, because every server runs it: ${
+    name === "fetch"
+      ? "return an event, and let a consumer call the service"
+      : "let the caller put random values into the command"
+  }`
+
+const check = (name: string): void => {
+  if (mode === "Off") return
+  if (mode !== "Watching" && (mode === "Strict" || name !== "Math.random")) throw new TypeError(refusalOf(name))
+  called = name
+}
+
+/** The program's own functions. They are read at each command, because tests replace them. */
+const outer = { Date, random: Math.random, fetch: globalThis.fetch, now: performance.now, hrtime: process.hrtime }
+
+const RealDate = Date
+
+// A library that loads inside a handler may keep these functions, so they also work outside.
+
+const currentMs = (): number => mode === "Off" ? outer.Date.now() : timeMs
+
+const HandlerDate: DateConstructor = new Proxy(RealDate, {
+  apply: () => String(new RealDate(currentMs())),
+  construct: (_, given, target) =>
+    Reflect.construct(RealDate, given.length === 0 ? [currentMs()] : given, target === HandlerDate ? RealDate : target),
+  get: (_, name) => name === "now" ? currentMs : Reflect.get(RealDate, name)
+})
+
+const random = (): number => {
+  check("Math.random")
+  return outer.random()
+}
+
+const request: typeof fetch = (...given) => {
+  check("fetch")
+  return outer.fetch(...given)
+}
+
+const stopwatch = (): number => mode === "Off" ? outer.now.call(performance) : 0
+
+const hrtime: typeof process.hrtime = Object.assign(
+  (since?: [number, number]): [number, number] => mode === "Off" ? outer.hrtime(since) : [0, 0],
+  { bigint: (): bigint => mode === "Off" ? outer.hrtime.bigint() : 0n }
+)
+
+const wrappers = new WeakSet<object>()
+
+/** Wraps a function for good. `inHandler` may throw, or return a result in its place. */
+const wrap = (holder: object, name: string, inHandler: (given: Array<unknown>) => unknown): void => {
+  const real: unknown = Reflect.get(holder, name)
+  if (typeof real !== "function" || wrappers.has(real)) return
+  const apply = (target: Method, self: unknown, given: Array<unknown>): unknown =>
+    (mode === "Off" ? undefined : inHandler(given)) ?? Reflect.apply(target, self, given)
+  const wrapper = new Proxy(real as Method, { apply })
+  wrappers.add(wrapper)
+  Reflect.set(holder, name, wrapper)
+}
+
+const zoned = ([zone]: Array<unknown>): Temporal.ZonedDateTime => {
+  if (zone !== undefined) return Temporal.Instant.fromEpochMilliseconds(timeMs).toZonedDateTimeISO(zone as string)
+  throw new TypeError("a command's handler must name a time zone, such as \"UTC\", because servers may have others")
+}
+
+const temporalNow: Readonly<Record<string, (given: Array<unknown>) => unknown>> = {
+  instant: () => Temporal.Instant.fromEpochMilliseconds(timeMs),
+  zonedDateTimeISO: zoned,
+  plainDateTimeISO: (given) => zoned(given).toPlainDateTime(),
+  plainDateISO: (given) => zoned(given).toPlainDate(),
+  plainTimeISO: (given) => zoned(given).toPlainTime(),
+  timeZoneId: () => zoned([])
+}
+
+/** Shows whether the wrappers are still in place, because tests often replace this function. */
+let wrappedUuid: unknown
+
+/** Wraps the functions that are too many to replace at each command, or that modules import. */
+const wrapOthers = (): void => {
+  for (const holder of [crypto, process.getBuiltinModule("node:crypto")]) {
+    for (const name in holder) {
+      if (/^(?:random|getRandom|generate)/.test(name)) wrap(holder, name, () => check(`crypto.${name}`))
+    }
+  }
+  wrappedUuid = crypto.randomUUID
+  // This updates `import { randomUUID } from "node:crypto"` in the modules that are loaded already.
+  process.getBuiltinModule("node:module").syncBuiltinESMExports()
+  if (typeof Temporal === "undefined") return
+  for (const [name, tell] of Object.entries(temporalNow)) {
+    wrap(Temporal.Now, name, (given) => mode === "Watching" ? undefined : tell(given))
+  }
+}
+
+// `Reflect.set` doesn't throw if Node has frozen `Math` and `Date` (--frozen-intrinsics).
+
+const enter = (next: Mode): void => {
+  if (crypto.randomUUID !== wrappedUuid) wrapOthers()
+  mode = next
+  called = undefined
+  outer.random = Math.random
+  outer.fetch = globalThis.fetch
+  Reflect.set(Math, "random", random)
+  globalThis.fetch = request
+}
+
+const leave = (): void => {
+  mode = "Off"
+  Reflect.set(Math, "random", outer.random)
+  globalThis.fetch = outer.fetch
+}
+
+const replaceClocks = (): void => {
+  outer.Date = globalThis.Date
+  outer.now = performance.now
+  outer.hrtime = process.hrtime
+  // Libraries test for `value.constructor === Date`, so replace both.
+  Reflect.set(RealDate.prototype, "constructor", globalThis.Date = HandlerDate)
+  performance.now = stopwatch
+  process.hrtime = hrtime
+}
+
+const restoreClocks = (): void => {
+  globalThis.Date = outer.Date
+  Reflect.set(RealDate.prototype, "constructor", RealDate)
+  performance.now = outer.now
+  process.hrtime = outer.hrtime
+}
+
+/**
+ * Runs a handler with the guards. `run` is called a second time if the first run has used
+ * `Math.random`. Effect draws a random hash when it first compares instances of a class, so a pure
+ * handler calls that function on a restarted server, and not on the others.
+ */
+export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): A => {
+  // A handler may call the reducer of another machine.
+  if (mode !== "Off") return run(false)
+  enter("Warming")
+  replaceClocks()
+  timeMs = leaderMs
+  try {
+    try {
+      const outcome = run(false)
+      if (called === undefined) return outcome
+    } catch (cause) {
+      if (called === undefined) throw cause
+    }
+    mode = "Strict"
+    return run(true)
+  } finally {
+    restoreClocks()
+    leave()
+  }
+}
+
+/** Runs a handler unchanged, and calls `onCall` if it uses a function that `guarding` refuses. */
+export const watching = <A>(run: () => A, onCall: (name: string) => void): A => {
+  enter("Watching")
+  try {
+    return run()
+  } finally {
+    leave()
+    if (called !== undefined) onCall(called)
+  }
+}

@@ -1,0 +1,106 @@
+import { assert, describe, it } from "@effect/vitest"
+import { Chunk, Data, Effect, HashMap, HashSet, Option, Random, Result, Schema } from "effect"
+import { Rpc } from "effect/rpc"
+import { Machine, SortedMap, StorageMemory } from "../../../../src/index.ts"
+import { Freezer } from "../../../../src/services/machine/guards/FrozenState.ts"
+import * as SlicedWork from "../../../../src/services/scheduling/SlicedWork.ts"
+import { inCluster } from "../../node/comparedCluster.ts"
+import { serving } from "../../node/ledger.ts"
+
+class Row extends Schema.Class<Row>("Row")({ inner: Schema.Any }) {}
+class Box extends Data.Class<{ inner: unknown }> {}
+
+const frozen = <A>(state: A): A => {
+  SlicedWork.finish(Freezer.whole(state))
+  return state
+}
+
+describe("freezing", () => {
+  it.each<[string, (leaf: object) => unknown]>([
+    ["an array", (leaf) => [1, [leaf]]],
+    ["a shallowly frozen object", (leaf) => Object.freeze({ leaf })],
+    ["a HashMap", (leaf) => HashMap.make(["a", leaf])],
+    ["the key of a HashMap", (leaf) => HashMap.make([leaf, 1])],
+    ["a HashSet", (leaf) => HashSet.make(leaf)],
+    ["a SortedMap", (leaf) => SortedMap.fromIterable([[1, leaf]])],
+    ["a Map and a Set", (leaf) => new Map([[1, new Set([leaf])]])],
+    ["an Option and a Result", (leaf) => Option.some(Result.fail(leaf))],
+    ["a Chunk", (leaf) => Chunk.append(Chunk.make(1, 2), leaf)],
+    ["classes of Schema and Data", (inner) => new Box({ inner: new Row({ inner }) })]
+  ])("reaches a value in %s", (_, around) => {
+    const leaf = { n: 1 }
+    frozen(around(leaf))
+    assert.isFrozen(leaf)
+  })
+
+  it("leaves the caches of other classes alone, and ends in a cycle", () => {
+    const foreign = new (class {
+      cache = {}
+    })()
+    const cycle: Record<string, unknown> = { foreign, map: new Map() }
+    cycle.self = cycle
+    frozen(cycle)
+    assert.isNotFrozen(foreign.cache)
+    assert.throws(() => (cycle.map as Map<number, number>).set(1, 1), "must not change a Map")
+  })
+
+  it.effect("finds every new row while large collections change", () =>
+    Effect.gen(function*() {
+      const freezer = new Freezer()
+      let state = frozen({
+        hashed: HashMap.empty<number, object>(),
+        sorted: SortedMap.empty<number, object>(),
+        list: [] as ReadonlyArray<object>
+      })
+      for (let i = 0; i < 3000; i++) {
+        const key = yield* Random.nextIntBetween(0, 1500)
+        const rows = [{ i }, { i }, { i }] as const
+        const next = {
+          hashed: HashMap.set(HashMap.remove(state.hashed, i), key, rows[0]),
+          sorted: SortedMap.set(SortedMap.remove(state.sorted, i), key, rows[1]),
+          list: state.list.slice(-100).toSpliced(key % 100, key % 3, rows[2])
+        }
+        freezer.freeze(next, state)
+        assert.isTrue(rows.every(Object.isFrozen), `command ${i}`)
+        state = next
+      }
+    }).pipe(Random.withSeed(1)))
+
+  it("doesn't change what the methods of a long array return", () => {
+    const plain = Array.from({ length: 200 }, (_, i) => i)
+    const uses = (list: Array<number>) => [
+      [list.slice(), list.slice(-2), list.slice(5, -5), list.slice(9, 3), list.concat([1], 2), list.with(-1, 0)],
+      [list.toSpliced(1, 2, 9), list.filter((n) => n % 50 === 0), Object.keys(list), JSON.stringify(list)]
+    ]
+    assert.deepStrictEqual(uses(frozen([...plain])), uses(plain))
+  })
+})
+
+const Bank = Machine.make("bank", {
+  commands: [Rpc.make("Open"), Rpc.make("Take")],
+  queries: [Rpc.make("Balance", { success: Schema.Int })]
+})
+
+const BankLive = Bank.implement({ state: Schema.Array(Schema.Struct({ cents: Schema.Int })), initial: [] })({
+  Open: (all) => Result.succeed({ state: [...all, { cents: 100 }] }),
+  Take: (all) => Result.succeed({ state: all.map((one) => Object.assign(one, { cents: -400 })) }),
+  Balance: (all) => Result.succeed(all[0]?.cents ?? 0)
+})
+
+it.effect(
+  "a handler that changes the state in place fails and changes nothing, also after a restart from a snapshot",
+  inCluster({ size: 1 }, function*() {
+    const storage = StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) })
+    for (const isFirst of [true, false]) {
+      yield* serving(storage, BankLive.layer, (client) =>
+        Effect.gen(function*() {
+          const bank = BankLive.on(client)
+          if (isFirst) yield* bank.propose({ _tag: "Open" })
+          const { message } = yield* Effect.flip(bank.propose({ _tag: "Take" }))
+          assert.include(message, "must not change the state in place")
+          assert.deepStrictEqual(yield* bank.read({ _tag: "Balance" }), { _tag: "Balance", value: 100 })
+          yield* client.takeSnapshots
+        }))
+    }
+  })
+)

@@ -1,0 +1,91 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { commandIn } from "../../../../src/services/machine/encoding/EntryCommand.ts"
+import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
+import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
+import { RaftClient } from "../../../../src/services/RaftClient.ts"
+import { open, record, restored } from "../../../layers/recordedCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
+import { alarms, assertAgreed, byNode, inCluster } from "../../node/comparedCluster.ts"
+import { calling, ledgerWith } from "./ledgers.ts"
+
+const taxed = (cents: number) => cents * 2
+const healthy = ledgerWith(calling())
+
+const deposit = Effect.flatMap(
+  RaftClient as Effect.Effect<RaftClient["Service"]>,
+  (raft) => healthy.on(raft).propose({ _tag: "Deposit", cents: 100 })
+)
+
+describe("a server that computes another event from the same state", () => {
+  const stateMachine = byNode((id) => (id === "n2" ? ledgerWith(calling(undefined, taxed)) : healthy).layer)
+
+  it.effect.each(["n1", "n2"])(
+    "is outvoted while %s leads",
+    (to) =>
+      inCluster({ stateMachine }, function*(cluster, { leader }) {
+        if (leader !== to) yield* cluster.node(leader).transferLeadership(to)
+        yield* deposit
+        yield* Effect.sleep(4000)
+        assert.deepStrictEqual(yield* alarms(cluster), ["n2 diverged: state machine"])
+      })()
+  )
+})
+
+it.effect(
+  "healthy servers agree through a restart, and an idle machine writes nothing",
+  inCluster({ stateMachine: healthy.layer }, function*(cluster, { odd }) {
+    const lastIndex = Effect.map(cluster.statuses, (all) => Math.max(...all.map(({ lastLogIndex }) => lastLogIndex)))
+    yield* deposit
+    yield* cluster.node(odd).takeSnapshot
+    yield* Effect.andThen(cluster.crash(odd), cluster.restart(odd))
+    yield* Effect.andThen(deposit, Effect.sleep(4000))
+    yield* assertAgreed(cluster)
+    const before = yield* lastIndex
+    yield* Effect.sleep(20_000)
+    assert.strictEqual(yield* lastIndex, before)
+  })
+)
+
+it.live("the replay of an archive refuses a program that computes another result", () =>
+  Effect.gen(function*() {
+    const cluster = yield* record(() => healthy.layer)
+    yield* healthy.on(cluster.client).read({ _tag: "Balance" })
+    const backup = yield* cluster.backup
+    yield* healthy.on(cluster.client).propose({ _tag: "Deposit", cents: 100 })
+    const hasSum = () =>
+      cluster.entries.some((entry) => HandlerEntries.decode(commandIn(entry) ?? Buffer.of())?._tag === "Sums")
+    yield* Effect.repeat(Effect.sleep(20), { until: hasSum, times: 1000 })
+    const directory = yield* restored(cluster.upTo(backup))
+    const { message } = yield* Effect.flip(open(directory, () => ledgerWith(calling(taxed)).layer))
+    assert.match(message, /computes other results or events.*--accept-replay/)
+    const { client } = yield* open(directory, () => healthy.layer)
+    assert.include(yield* healthy.on(client).read({ _tag: "Balance" }), { value: 100 })
+  }).pipe(quietly), { tags: "slow" })
+
+describe("the sums of two servers", () => {
+  const run = (sums: OutcomeSums, result: number, layout = "a") => {
+    sums.begin(layout)
+    sums.add(Uint8Array.of(result))
+  }
+  const entryOf = (sums: OutcomeSums) => HandlerEntries.decode(sums.entry()) as HandlerEntries.Sums
+
+  it("are compared by the next entry if a command was under way", () => {
+    const both = [new OutcomeSums(), new OutcomeSums()] as const
+    for (const sums of both) run(sums, 1)
+    const early = entryOf(both[0])
+    both.forEach((sums, i) => run(sums, i))
+    for (const sums of both) sums.apply(early, 5)
+    const late = entryOf(both[0])
+    for (const sums of both) for (const entry of [early, late]) sums.apply(entry, 6)
+    assert.deepStrictEqual(both.map(({ differsAt, isDue }) => [differsAt, isDue]), [[undefined, false], [6, false]])
+  })
+
+  it("are not compared if their schemas differ", () => {
+    const [leader, follower] = [new OutcomeSums(), new OutcomeSums()]
+    run(leader, 1)
+    run(follower, 2, "b")
+    follower.apply(entryOf(leader), 5)
+    assert.isEmpty(follower.hashed())
+  })
+})
