@@ -82,8 +82,8 @@ const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A
   for (let i = 0, at = 0; i < next.length; i++) {
     const item = next[i] as A
     // `Object.is` compares the pointers first, while `===` fetches each item from memory.
-    if (i < old.length && Object.is(item, old[i])) at = i + 1
-    else if (at < old.length && Object.is(item, old[at])) at++
+    if (at < old.length && Object.is(item, old[at])) at++
+    else if (i < old.length && Object.is(item, old[i])) at = i + 1
     else if (at + 1 < old.length && Object.is(item, old[at + 1])) at += 2
     else each(item, old[at] as A)
   }
@@ -120,10 +120,9 @@ export class Freezer {
   }
 
   #freezeArray(next: Array<unknown>, old: unknown): void {
-    const before = Array.isArray(old) ? old : none
-    const isLong = next.length >= longArray
-    forNew(next, isLong ? [...before] : before, this.#visit)
-    if (isLong && Object.isExtensible(next)) Object.defineProperties(next, quickMethods)
+    // Compare copies, because one frozen array would make the loop slow for all arrays.
+    forNew(Object.isFrozen(next) ? [...next] : next, Array.isArray(old) ? [...old] : none, this.#visit)
+    if (next.length >= longArray && Object.isExtensible(next)) Object.defineProperties(next, quickMethods)
     Object.freeze(next)
   }
 

@@ -34,14 +34,22 @@ const check = (name: string): void => {
   called = name
 }
 
-/** The program's own functions. They are read at each command, because tests replace them. */
-const outer = { Date, random: Math.random, fetch: globalThis.fetch, now: performance.now, hrtime: process.hrtime }
+const hasLeaderTime = (): boolean => mode === "Warming" || mode === "Strict"
+
+const current = () => ({
+  Date,
+  random: Math.random,
+  fetch: globalThis.fetch,
+  now: performance.now,
+  hrtime: process.hrtime
+})
+
+/** The program's own functions. They are read for each batch, because tests replace them. */
+let outer = current()
 
 const RealDate = Date
 
-// A library that loads inside a handler may keep these functions, so they also work outside.
-
-const currentMs = (): number => mode === "Off" ? outer.Date.now() : timeMs
+const currentMs = (): number => hasLeaderTime() ? timeMs : outer.Date.now()
 
 const HandlerDate: DateConstructor = new Proxy(RealDate, {
   apply: () => String(new RealDate(currentMs())),
@@ -60,12 +68,25 @@ const request: typeof fetch = (...given) => {
   return outer.fetch(...given)
 }
 
-const stopwatch = (): number => mode === "Off" ? outer.now.call(performance) : 0
+const stopwatch = (): number => hasLeaderTime() ? 0 : outer.now.call(performance)
 
 const hrtime: typeof process.hrtime = Object.assign(
-  (since?: [number, number]): [number, number] => mode === "Off" ? outer.hrtime(since) : [0, 0],
-  { bigint: (): bigint => mode === "Off" ? outer.hrtime.bigint() : 0n }
+  (since?: [number, number]): [number, number] => hasLeaderTime() ? [0, 0] : outer.hrtime(since),
+  { bigint: (): bigint => hasLeaderTime() ? 0n : outer.hrtime.bigint() }
 )
+
+const replacements: typeof outer = { Date: HandlerDate, random, fetch: request, now: stopwatch, hrtime }
+
+const use = (functions: typeof outer, constructor: DateConstructor): void => {
+  globalThis.Date = functions.Date
+  globalThis.fetch = functions.fetch
+  performance.now = functions.now
+  process.hrtime = functions.hrtime
+  // `Reflect.set` doesn't throw if Node has frozen `Math` and `Date` (--frozen-intrinsics).
+  Reflect.set(Math, "random", functions.random)
+  // Libraries test for `value.constructor === Date`.
+  Reflect.set(RealDate.prototype, "constructor", constructor)
+}
 
 const wrappers = new WeakSet<object>()
 
@@ -74,7 +95,7 @@ const wrap = (holder: object, name: string, inHandler: (given: Array<unknown>) =
   const real: unknown = Reflect.get(holder, name)
   if (typeof real !== "function" || wrappers.has(real)) return
   const apply = (target: Method, self: unknown, given: Array<unknown>): unknown =>
-    (mode === "Off" ? undefined : inHandler(given)) ?? Reflect.apply(target, self, given)
+    inHandler(given) ?? Reflect.apply(target, self, given)
   const wrapper = new Proxy(real as Method, { apply })
   wrappers.add(wrapper)
   Reflect.set(holder, name, wrapper)
@@ -97,7 +118,7 @@ const temporalNow: Readonly<Record<string, (given: Array<unknown>) => unknown>> 
 /** Shows whether the wrappers are still in place, because tests often replace this function. */
 let wrappedUuid: unknown
 
-/** Wraps the functions that are too many to replace at each command, or that modules import. */
+/** Wraps the functions that are too many to replace for each batch, or that modules import. */
 const wrapOthers = (): void => {
   for (const holder of [crypto, process.getBuiltinModule("node:crypto")]) {
     for (const name in holder) {
@@ -109,43 +130,28 @@ const wrapOthers = (): void => {
   process.getBuiltinModule("node:module").syncBuiltinESMExports()
   if (typeof Temporal === "undefined") return
   for (const [name, tell] of Object.entries(temporalNow)) {
-    wrap(Temporal.Now, name, (given) => mode === "Watching" ? undefined : tell(given))
+    wrap(Temporal.Now, name, (given) => hasLeaderTime() ? tell(given) : undefined)
   }
 }
 
-// `Reflect.set` doesn't throw if Node has frozen `Math` and `Date` (--frozen-intrinsics).
+let isReplaced = false
 
-const enter = (next: Mode): void => {
+/**
+ * Runs `work` with the globals replaced. They act as the real ones until a handler runs. Replacing
+ * them takes longer than a simple command, so do it once around a whole batch.
+ */
+export const withGlobals = <A>(work: () => A): A => {
+  if (isReplaced) return work()
   if (crypto.randomUUID !== wrappedUuid) wrapOthers()
-  mode = next
-  called = undefined
-  outer.random = Math.random
-  outer.fetch = globalThis.fetch
-  Reflect.set(Math, "random", random)
-  globalThis.fetch = request
-}
-
-const leave = (): void => {
-  mode = "Off"
-  Reflect.set(Math, "random", outer.random)
-  globalThis.fetch = outer.fetch
-}
-
-const replaceClocks = (): void => {
-  outer.Date = globalThis.Date
-  outer.now = performance.now
-  outer.hrtime = process.hrtime
-  // Libraries test for `value.constructor === Date`, so replace both.
-  Reflect.set(RealDate.prototype, "constructor", globalThis.Date = HandlerDate)
-  performance.now = stopwatch
-  process.hrtime = hrtime
-}
-
-const restoreClocks = (): void => {
-  globalThis.Date = outer.Date
-  Reflect.set(RealDate.prototype, "constructor", RealDate)
-  performance.now = outer.now
-  process.hrtime = outer.hrtime
+  outer = current()
+  isReplaced = true
+  use(replacements, HandlerDate)
+  try {
+    return work()
+  } finally {
+    use(outer, RealDate)
+    isReplaced = false
+  }
 }
 
 /**
@@ -156,8 +162,9 @@ const restoreClocks = (): void => {
 export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): A => {
   // A handler may call the reducer of another machine.
   if (mode !== "Off") return run(false)
-  enter("Warming")
-  replaceClocks()
+  if (!isReplaced) return withGlobals(() => guarding(leaderMs, run))
+  mode = "Warming"
+  called = undefined
   timeMs = leaderMs
   try {
     try {
@@ -169,18 +176,19 @@ export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): 
     mode = "Strict"
     return run(true)
   } finally {
-    restoreClocks()
-    leave()
+    mode = "Off"
   }
 }
 
 /** Runs a handler unchanged, and calls `onCall` if it uses a function that `guarding` refuses. */
 export const watching = <A>(run: () => A, onCall: (name: string) => void): A => {
-  enter("Watching")
+  if (!isReplaced) return withGlobals(() => watching(run, onCall))
+  mode = "Watching"
+  called = undefined
   try {
     return run()
   } finally {
-    leave()
+    mode = "Off"
     if (called !== undefined) onCall(called)
   }
 }

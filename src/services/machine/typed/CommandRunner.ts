@@ -378,7 +378,7 @@ export class CommandRunner<S, C, R> {
       if (mustFreeze) return Effect.andThen(this.freeze, this.apply(commands))
       const failures: Array<Failure> = []
       const { entries } = tally
-      const results = commands.map((committed) => this.#applyOne(committed, failures))
+      const results = HandlerGlobals.withGlobals(() => commands.map((one) => this.#applyOne(one, failures)))
       this.addedEntries += tally.entries - entries
       this.#parts.history.publish()
       let applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)

@@ -1,13 +1,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { commandIn } from "../../../../src/services/machine/encoding/EntryCommand.ts"
 import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
-import { open, record, restored } from "../../../layers/recordedCluster.ts"
+import { copyOf, sourceIn } from "../../../fixtures/replay.ts"
+import { open, restored } from "../../../layers/recordedCluster.ts"
 import { quietly } from "../../../layers/storageDirectory.ts"
 import { alarms, assertAgreed, byNode, inCluster } from "../../node/comparedCluster.ts"
-import { calling, ledgerWith } from "./ledgers.ts"
+import { calling, ledgerWith, type Live, withFee } from "./ledgers.ts"
 
 const taxed = (cents: number) => cents * 2
 const healthy = ledgerWith(calling())
@@ -47,21 +47,16 @@ it.effect(
   })
 )
 
-it.live("the replay of an archive refuses a program that computes another result", () =>
+it.live("the replay of the archive in handlers-1 refuses a program that computes another result", () =>
   Effect.gen(function*() {
-    const cluster = yield* record(() => healthy.layer)
-    yield* healthy.on(cluster.client).read({ _tag: "Balance" })
-    const backup = yield* cluster.backup
-    yield* healthy.on(cluster.client).propose({ _tag: "Deposit", cents: 100 })
-    const hasSum = () =>
-      cluster.entries.some((entry) => HandlerEntries.decode(commandIn(entry) ?? Buffer.of())?._tag === "Sums")
-    yield* Effect.repeat(Effect.sleep(20), { until: hasSum, times: 1000 })
-    const directory = yield* restored(cluster.upTo(backup))
-    const { message } = yield* Effect.flip(open(directory, () => ledgerWith(calling(taxed)).layer))
-    assert.match(message, /computes other results or events.*--accept-replay/)
+    const directory = yield* restored(yield* sourceIn(yield* copyOf("handlers-1")))
+    const refusalOf = (live: Live) =>
+      Effect.map(Effect.flip(open(directory, () => live.layer)), ({ message }) => message)
+    assert.match(yield* refusalOf(ledgerWith(calling(taxed))), /computes other results or events.*--accept-replay/)
+    assert.match(yield* refusalOf(ledgerWith(withFee)), /sameHandlers: \["Deposit [^]*Machine\.amend/)
     const { client } = yield* open(directory, () => healthy.layer)
-    assert.include(yield* healthy.on(client).read({ _tag: "Balance" }), { value: 100 })
-  }).pipe(quietly), { tags: "slow" })
+    assert.include(yield* healthy.on(client).read({ _tag: "Balance" }), { value: 300 })
+  }).pipe(quietly))
 
 describe("the sums of two servers", () => {
   const run = (sums: OutcomeSums, result: number, layout = "a") => {
