@@ -4,6 +4,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import { sameSignalMs } from "../server/start/StopSignals.ts"
 import { failed } from "./ExitCodes.ts"
 
 /**
@@ -52,12 +53,6 @@ export const stopOnHangUps: Effect.Effect<void> = Effect.map(Stopping, (stopping
 
 /** The time limit for finalizers, which may wait for a disk or a client. */
 const stopMsMax = 10_000
-
-/**
- * Signals within this time count as one. A single Ctrl-C can arrive twice: from the terminal, and
- * from `npm` or `timeout`, which forward it.
- */
-export const sameSignalMs = 500
 
 /**
  * Makes a signal end this process gracefully with exit code 0 from now on. If a second signal

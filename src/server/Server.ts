@@ -22,6 +22,7 @@ import * as EnvironmentSettings from "./EnvironmentSettings.ts"
 import { type Options, read as readOptions, type StoreLimits } from "./Options.ts"
 import type { Needs } from "./ports/UserRoutes.ts"
 import { type Failure, running, Server } from "./start/RunningServer.ts"
+import { closingAtSignal } from "./start/StopSignals.ts"
 
 export type { DatabaseOptions, Databases } from "../features/sql/model/Options.ts"
 export type { Options, StoreLimits } from "./Options.ts"
@@ -154,7 +155,7 @@ const make = <E>(
   const whole: Layer.Layer<Server, Failure | E> = machine === undefined
     ? Embedded.layer(options, settings, undefined, KeyValueClient.layer)
     : Embedded.layer(options, settings, machine, Layer.empty)
-  return Layer.flatMap(whole, (context) => Layer.succeedContext(declared(context)))
+  return Layer.flatMap(closingAtSignal(whole), (context) => Layer.succeedContext(declared(context)))
 }
 
 const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(options, readOptions(options))
@@ -172,7 +173,8 @@ const makeLayer = (options: Untyped): Layer.Layer<Server, Failure> => make(optio
  *
  * The layer is ready when the server listens. A new cluster has a leader a moment after all of its
  * servers have started. Requests wait 5 seconds for a leader. When the layer closes, requests to
- * your `routes` get 5 seconds to finish. Then the server hands over its leadership.
+ * your `routes` get 5 seconds to finish. Then the server hands over its leadership. If the program
+ * has no listener for SIGTERM or SIGINT, the layer closes at that signal, and the process ends.
  *
  * **Gotchas**
  *

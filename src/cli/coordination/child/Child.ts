@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
 import { convertProcessSignalToExitCode } from "node:util"
-import { sameSignalMs } from "../../Signals.ts"
+import { sameSignalMs } from "../../../server/start/StopSignals.ts"
 import * as ProcessTree from "./ProcessTree.ts"
 import * as SignalRelay from "./SignalRelay.ts"
 import type * as Watchdog from "./Watchdog.ts"

@@ -4,7 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import { convertProcessSignalToExitCode } from "node:util"
-import { replaceListeners, sameSignalMs } from "../../Signals.ts"
+import { sameSignalMs } from "../../../server/start/StopSignals.ts"
+import { replaceListeners } from "../../Signals.ts"
 import { ownSession } from "./ProcessTree.ts"
 
 /** A command that runs. */
