@@ -71,18 +71,11 @@ const samplesOf = ({ schemas: { command: { ast }, [rule]: keys } }: Contract): R
 export const unknown = ""
 
 /** Returns true if `keyOf` reads a clock or random numbers, or gives another key the next time. */
-export const isUnstable = (keyOf: () => unknown): boolean => {
+const isUnstable = (keyOf: () => unknown): boolean => {
   const ambient = new AmbientValues()
   const key = ambient.during(keyOf)
   return ambient.readings.size > 0 || key !== keyOf()
 }
-
-export const keyAdvice = "Join the user and an id that the caller keeps for its retries, such as an order id. "
-  + "If the machine is deployed, see docs/change-machines.md#idempotency-keys first"
-
-export const unstableKey = (tag: string): string =>
-  `the primaryKey of ${tag} depends on a clock, random numbers or a counter, so a repeated call can run again. `
-  + keyAdvice
 
 /** Returns the mark for a sample command, or `undefined` if the command has no key. */
 const markOf = ({ schemas }: Contract, command: unknown): string | undefined => {

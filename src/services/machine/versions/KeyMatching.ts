@@ -17,7 +17,7 @@ import { type Candidates, countOmissions, Fingerprints, hashOf } from "../keys/F
 import { rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
-import { isUnstable, unknown, unstableKey } from "../typed/KeyChanges.ts"
+import { unknown } from "../typed/KeyChanges.ts"
 
 const attempt = <A>(work: () => A): A | undefined => Result.getOrUndefined(Result.try(work))
 
@@ -88,8 +88,6 @@ export class KeyMatching {
    * have no key. While that version runs, `match` need not decode the procedure's commands.
    */
   readonly #withoutKey = new Map<number | undefined, Contract>()
-  /** The procedures whose `primaryKey` this server has tried with `isUnstable`. */
-  readonly #tried = new Set<string>()
 
   constructor(
     chain: Versions,
@@ -192,15 +190,6 @@ export class KeyMatching {
     return mark !== undefined && mark !== unknown && mark === this.#keys.record?.marks[tagOf(value)]
   }
 
-  #warnOfOtherKey(running: Form, keyOf: (command: never) => unknown): void {
-    const tag = tagOf(running.value)
-    if (this.#isAgreed(running)) return this.#warn(otherKey(tag))
-    // Try each function only once, because `isUnstable` replaces globals.
-    if (this.#tried.has(tag)) return
-    this.#tried.add(tag)
-    if (attempt(() => isUnstable(() => Reflect.apply(keyOf, undefined, [running.value])))) this.#warn(unstableKey(tag))
-  }
-
   /**
    * Rewrites a repeated command to carry the key and the fingerprint that are stored for its first
    * call. Returns `undefined` if the command needs no change. The command must be encoded with the
@@ -241,7 +230,7 @@ export class KeyMatching {
     if (isKeyed) {
       // Never replace or refuse a client's key. It may rightly differ, for example if it contains a
       // setting of that program, and a new call would then get the reply of another one.
-      if (!KeyEntries.hasId(command, id)) this.#warnOfOtherKey(running, keyOf)
+      if (!KeyEntries.hasId(command, id) && this.#isAgreed(running)) this.#warn(otherKey(tagOf(value)))
       return undefined
     }
     const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)

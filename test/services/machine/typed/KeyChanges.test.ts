@@ -130,17 +130,19 @@ describe("a release that loses no key", () => {
       assert.include(refused.message, "idempotency keys of Refund")
     }).pipe(running(first, 1)))
 
-  it.effect("starts on another day with a key that has the date", () => {
+  it.effect("starts on another day with a key that has the date, and can correct that key", () => {
     const daily = () =>
       release({ commands: [keyed("Pay", {}, ({ order }) => `${order}/${new Date().toDateString()}`)] })
     return Effect.gen(function*() {
-      yield* call(daily(), "Pay", a)
+      yield* call(first, "Pay", a)
       yield* Effect.acquireRelease(
         Effect.sync(() => vi.setSystemTime(Date.now() + 86_400_000)),
         () => Effect.sync(() => vi.useRealTimers())
       )
       yield* deploy(daily())
       assert.strictEqual(yield* call(daily(), "Total"), 100)
+      yield* deploy(first)
+      assert.strictEqual(yield* call(first, "Pay", a), 100)
     }).pipe(Effect.scoped, running(daily(), 1))
   })
 

@@ -50,18 +50,6 @@ describe("the leader", () => {
     )
   })
 
-  it.effect("warns once of a random key", () => {
-    const till = release({ commands: [keyed("Pay", {}, () => crypto.randomUUID())] })
-    const lines: Array<string> = []
-    return Effect.gen(function*() {
-      for (const total of [100, 200]) assert.strictEqual(yield* call(till, "Pay", a), total)
-      assert.lengthOf(lines.filter((line) => line.includes("primaryKey of Pay depends on a clock, random numbers")), 1)
-    }).pipe(
-      running(till, 1),
-      Effect.provideService(Logger.CurrentLoggers, new Set([Logger.make(({ message }) => lines.push(String(message)))]))
-    )
-  })
-
   it.effect("gets no call with an edited key from the next version, unless that drops the keys", () =>
     Effect.gen(function*() {
       const commands = [keyed("Pay", {}, finerKey)]
