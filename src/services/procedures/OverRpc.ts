@@ -12,41 +12,18 @@ import { MachineError } from "./MachineError.ts"
 import { strictPayloads } from "./PayloadChecks.ts"
 import type { Procedure } from "./Procedures.ts"
 
-/** Warns of payloads that a server takes only because a refusal would stop existing apps. */
-class Warnings {
-  readonly #machine: string
-  readonly #waiting: Array<string> = []
-  #hasSeenLarge = false
-
-  constructor(machine: string) {
-    this.#machine = machine
-  }
-
-  /** Called once for each struct from which `RpcServer` has dropped an unknown field. */
-  noteDropped(field: string, known: ReadonlyArray<string>): void {
-    this.#waiting.push(
-      `RpcServer has dropped the field ${field} from a call of the machine ${this.#machine}, because this program's `
-        + `schema has only the fields ${known.join(", ")} there. `
-        + "If a newer page sends it, publish that page only once every server has the new release. To refuse such "
-        + "calls, serve protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: \"error\" })"
-    )
-  }
-
-  /** Warns of the first payload with too many values. */
-  checkSize(tag: string, payload: unknown): void {
-    if (this.#hasSeenLarge || !exceeds(payload, { valuesMax: rpcValuesWarned })) return
-    this.#hasSeenLarge = true
-    this.#waiting.push(
-      `a call of ${tag} of the machine ${this.#machine} has more than ${rpcValuesWarned} values, and can block this `
+/** Returns a function that warns before the first call whose payload has too many values. */
+const sizeWarning = (machine: string): Owner["warnIfLarge"] => {
+  let hasWarned = false
+  return (tag, payload, call) => {
+    if (hasWarned || !exceeds(payload, { valuesMax: rpcValuesWarned })) return call
+    hasWarned = true
+    const warning = Effect.logWarning(
+      `a call of ${tag} of the machine ${machine} has more than ${rpcValuesWarned} values, and can block this `
         + "server for seconds. Send such a list in several calls, and limit the size of requests: with "
         + "HttpIncomingMessage.MaxBodySize over HTTP, and with maxPayload over a WebSocket"
     )
-  }
-
-  /** Logs the waiting warnings before `call`. A schema's check finds them, but has no logger. */
-  warnBefore(call: Call): Call {
-    if (this.#waiting.length === 0) return call
-    return Effect.andThen(Effect.forEach(this.#waiting.splice(0), (text) => Effect.logWarning(text)), call)
+    return Effect.andThen(warning, call)
   }
 }
 
@@ -58,7 +35,7 @@ interface OverRpc<R> {
 interface Owner {
   readonly name: string
   readonly client: Context.Key<unknown, object>
-  readonly warnings: Warnings
+  readonly warnIfLarge: (tag: string, payload: unknown, call: Call) => Call
 }
 
 /**
@@ -71,9 +48,9 @@ const Owner = Context.Service<Owner>("titan/MachineOfRpc")
 const handlerOf =
   (tag: string, self: Owner, own: object) => (payload: unknown, options?: { readonly rpc?: Rpc.Any }): Call => {
     const owner = options?.rpc && Context.getOrUndefined(options.rpc.annotations, Owner)
-    const { warnings } = owner ?? self
-    warnings.checkSize(tag, payload)
-    const call = (client: object): Call => warnings.warnBefore(Reflect.get(client, tag)(payload, undefined, received))
+    const { warnIfLarge } = owner ?? self
+    const call = (client: object): Call =>
+      warnIfLarge(tag, payload, Reflect.get(client, tag)(payload, undefined, received))
     if (owner === undefined || owner.client.key === self.client.key) return call(own)
     return Effect.contextWith((context: Context.Context<never>) => {
       // Use the client of the procedure's own machine. If the context has none, and the procedure
@@ -91,11 +68,11 @@ export const overRpc = <R>(
   procedures: ReadonlyArray<Procedure>,
   client: Context.Key<R, object>
 ): OverRpc<R> => {
-  const self: Owner = { name, client, warnings: new Warnings(name) }
+  const self: Owner = { name, client, warnIfLarge: sizeWarning(name) }
   // The type `Procedure` omits the methods of an `Rpc`. The cast is safe because
   // `Procedures.problem` has checked that each procedure has them.
   const rpcs = procedures as unknown as ReadonlyArray<Rpc.Rpc<string>>
-  const strict = strictPayloads((field, known) => self.warnings.noteDropped(field, known))
+  const strict = strictPayloads()
   const group = RpcGroup.make(
     ...rpcs.map((rpc) =>
       rpc.setPayload(strict(rpc.payloadSchema))

@@ -178,23 +178,16 @@ const mappedParts = (ast: SchemaAST.AST, replace: (part: SchemaAST.AST) => Schem
   }
 }
 
-/** Gets the quoted name of a field that a caller has sent, and the fields that its struct has. */
-type OnUnknown = (field: string, known: ReadonlyArray<string>) => void
-
-/**
- * Returns a check that refuses nothing, and only reports the first unknown field. It skips `null`,
- * which `RpcClient` sends for an optional field that is `undefined`.
- */
-const unknownFieldCheck = (ast: SchemaAST.Objects, onUnknown: OnUnknown): SchemaAST.Check<object> => {
+/** Refuses an unknown field. `RpcServer` would drop it, and the call would run without it. */
+const unknownFieldCheck = (ast: SchemaAST.Objects): SchemaAST.Check<object> => {
   const names = ast.propertySignatures.map(({ name }) => String(name)).filter((name) => name !== listName)
   const known = new Set([listName, ...names])
-  let hasReported = false
   return Schema.makeFilter((all) => {
-    if (hasReported) return undefined
-    const unknown = Object.keys(all).find((name) => !known.has(name) && Predicate.isNotNullish(Reflect.get(all, name)))
-    hasReported = unknown !== undefined
-    if (unknown !== undefined) onUnknown(quoted(unknown), names)
-    return undefined
+    const given = Predicate.isObject(all) ? Object.keys(all) : []
+    const unknown = given.find((name) => !known.has(name) && Reflect.get(all, name) !== undefined)
+    return unknown === undefined
+      || `not applied: this server knows no field ${quoted(unknown)} here, but only {${names.join(", ")}}. `
+        + "Remove the field, or deploy the release that has it to the servers first"
   })
 }
 
@@ -203,7 +196,7 @@ const unknownFieldCheck = (ast: SchemaAST.Objects, onUnknown: OnUnknown): Schema
  * An ordinary check gets the decoded object, in which keys such as `"1"` and `"01"` have already
  * merged into one.
  */
-const keyChecks = (ast: SchemaAST.AST, onUnknown: OnUnknown | undefined): object => {
+const keyChecks = (ast: SchemaAST.AST, refusesUnknown: boolean): object => {
   if (ast._tag !== "Objects") return {}
   const { indexSignatures, propertySignatures } = ast
   const checks = indexSignatures.flatMap(({ parameter }) =>
@@ -211,8 +204,8 @@ const keyChecks = (ast: SchemaAST.AST, onUnknown: OnUnknown | undefined): object
       ? [recordCheck(parameter, indexSignatures.length === 1 && propertySignatures.length === 0)]
       : []
   )
-  const isStruct = indexSignatures.length === 0 && propertySignatures.length > 0 && ast.encoding === undefined
-  if (isStruct && onUnknown !== undefined) checks.push(unknownFieldCheck(ast, onUnknown))
+  const isStruct = indexSignatures.length === 0 && ast.encoding === undefined
+  if (isStruct && refusesUnknown) checks.push(unknownFieldCheck(ast))
   return checks.length === 0 ? {} : { encodingChecks: [...ast.encodingChecks ?? [], ...checks] }
 }
 
@@ -236,7 +229,7 @@ const derivedChecks = (ast: SchemaAST.AST): object => {
  * Returns a function that adds a check wherever a conversion would silently change a value. The
  * checks apply only to requests, never to commands that are read from the log.
  */
-const checkAdder = (onUnknown?: OnUnknown): (ast: SchemaAST.AST) => SchemaAST.AST => {
+const checkAdder = (refusesUnknown: boolean): (ast: SchemaAST.AST) => SchemaAST.AST => {
   const known = new Map<SchemaAST.AST, SchemaAST.AST>()
   const strict = (ast: SchemaAST.AST): SchemaAST.AST => {
     const found = known.get(ast)
@@ -245,7 +238,7 @@ const checkAdder = (onUnknown?: OnUnknown): (ast: SchemaAST.AST) => SchemaAST.AS
       new SchemaAST.Link(withRule(strict(link.to), i === 0 ? ruleOf(ast, link) : undefined), link.transformation)
     )
     const mapped = changed(ast, { ...mappedParts(ast, strict), encoding })
-    const made = changed(mapped, { ...keyChecks(mapped, onUnknown), ...derivedChecks(ast) })
+    const made = changed(mapped, { ...keyChecks(mapped, refusesUnknown), ...derivedChecks(ast) })
     known.set(ast, made)
     return made
   }
@@ -254,7 +247,7 @@ const checkAdder = (onUnknown?: OnUnknown): (ast: SchemaAST.AST) => SchemaAST.AS
 
 /** Returns the JSON codec of a schema, with the checks. */
 export const strictCodec = (schema: AnySchema): AnySchema =>
-  Schema.make<AnySchema>(checkAdder()(Schema.toCodecJson(schema).ast))
+  Schema.make<AnySchema>(checkAdder(false)(Schema.toCodecJson(schema).ast))
 
 /**
  * Returns a function that adds the checks to a payload's schema, for an `RpcServer`, which chooses
@@ -262,8 +255,8 @@ export const strictCodec = (schema: AnySchema): AnySchema =>
  * defines it once. The proxy keeps the schema's other members, such as its `fields` and its class,
  * and spares a program without RPC the work of adding the checks.
  */
-export const strictPayloads = (onUnknown: OnUnknown): <S extends Schema.Top>(schema: S) => S => {
-  const withChecks = checkAdder(onUnknown)
+export const strictPayloads = (): <S extends Schema.Top>(schema: S) => S => {
+  const withChecks = checkAdder(true)
   return (schema) =>
     new Proxy(schema, { get: (target, name) => name === "ast" ? withChecks(target.ast) : Reflect.get(target, name) })
 }

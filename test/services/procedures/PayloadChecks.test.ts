@@ -26,6 +26,7 @@ const commands = [
   Rpc.make("Bid", { payload: { price } }),
   Rpc.make("Pay", { payload: { price }, primaryKey: () => "pay" }),
   Rpc.make("Tip", { payload: { price, note }, primaryKey: () => "tip" }),
+  Rpc.make("Reset", { payload: {} }),
   Rpc.make("Load", { payload: { rows: Schema.Array(Schema.Struct({ n: Schema.Int })) } })
 ] as const
 const Shop = Machine.make("shop", { commands, queries: [Count] })
@@ -34,9 +35,12 @@ const ShopLive = Shop.implement({ state: Schema.Int, initial: 0 })({
   Bid: counting,
   Pay: counting,
   Tip: counting,
+  Reset: counting,
   Load: counting,
   Count: (count) => Result.succeed(count)
 })
+
+const payloadOf = (tag: string, price: string): object => tag === "Tip" ? { price, note: "" } : { price }
 
 const served = Effect.provide(Machine.serve([ShopLive], (machines) => TestCluster.layer({ machines })))
 
@@ -62,29 +66,30 @@ it.effect("an RpcServer doesn't read an empty price as 0", () =>
     const send = yield* senderTo(Shop.protocol)
     const shop = yield* Shop.client
     for (const tag of ["Bid", "Pay", "Tip"]) {
-      assert.include(yield* send(tag, { price: "", note: "" }), "must be a number")
-      assert.include(yield* send(tag, { price: "19.99", note: "" }), "Success")
+      assert.include(yield* send(tag, payloadOf(tag, "")), "must be a number")
+      assert.include(yield* send(tag, payloadOf(tag, "19.99")), "Success")
     }
     assert.strictEqual(yield* shop.Count(), 3)
   }).pipe(served))
 
-it.effect("a server warns once of a field that RpcServer drops, and the warning's advice refuses it", () => {
-  const warnings: Array<string> = []
-  const logger = Logger.make(({ logLevel, message }) => void (logLevel === "Warn" && warnings.push(String(message))))
-  return Effect.gen(function*() {
+it.effect("an RpcServer refuses a call with a field that its schema lacks", () =>
+  Effect.gen(function*() {
     const send = yield* senderTo(Shop.protocol)
-    yield* send("Bid", { price: "1", later: null })
-    yield* send("Pay", { price: "1", "~filled": [] })
-    assert.deepStrictEqual(warnings, [])
-    for (let i = 0; i < 2; i++) assert.include(yield* send("Load", { rows: [{ n: 1, unit: "kg" }] }), "Success")
-    assert.lengthOf(warnings, 1)
-    assert.include(warnings[0], `dropped the field "unit" from a call of the machine shop`)
-    assert.include(warnings[0], "has only the fields n there")
-    const sendStrictly = yield* senderTo(Shop.protocol.annotateRpcs(Rpc.ParseOptions, { onExcessProperty: "error" }))
-    assert.notInclude(yield* sendStrictly("Load", { rows: [{ n: 1, unit: "kg" }] }), "Success")
-    assert.include(yield* sendStrictly("Load", { rows: [{ n: 1 }] }), "Success")
-  }).pipe(Effect.provide(Logger.layer([logger])), served)
-})
+    const calls = [
+      ["Load", { rows: [{ n: 1, unit: "kg" }] }],
+      ["Bid", { price: "1", limit: null }],
+      ["Pay", { price: "1", isTrial: true }],
+      ["Tip", { price: "1", note: "", isTrial: true }],
+      ["Reset", { isTrial: true }]
+    ] as const
+    for (const [tag, payload] of [...calls, ...calls]) {
+      assert.include(yield* send(tag, payload), "not applied: this server knows no field")
+    }
+    assert.notInclude(yield* send("Count", { isTrial: true }), "Success")
+    assert.include(yield* send("Pay", { price: "1", "~filled": [] }), "Success")
+    assert.include(yield* send("Reset", {}), "Success")
+    assert.strictEqual(yield* (yield* Shop.client).Count(), 2)
+  }).pipe(served))
 
 const roomy = Machine.serve([ShopLive], (machines) => TestCluster.layer({ machines, size: 1, valueBytesMax: 8 << 20 }))
 
@@ -126,7 +131,7 @@ it("the payload of a command that states its version is checked too", () => {
     const decode = Schema.decodeUnknownResult(
       Schema.toCodecJson<AnySchema>(Object(Next.protocol.requests.get(tag)).payloadSchema)
     )
-    assert.deepStrictEqual(["1", ""].map((price) => decode([2, { price, note: "" }])._tag), ["Success", "Failure"])
+    assert.deepStrictEqual(["1", ""].map((price) => decode([2, payloadOf(tag, price)])._tag), ["Success", "Failure"])
   }
 })
 
