@@ -16,6 +16,7 @@ import type * as Pipeable from "effect/Pipeable"
 import type * as Schema from "effect/Schema"
 import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
 import { checked, compare, endOfText, endOfTuple, owned } from "./machine/sorted/KeyOrder.ts"
+import * as RangeChecks from "./machine/sorted/RangeChecks.ts"
 import * as SortedSchema from "./machine/sorted/SortedSchema.ts"
 import * as SortedTree from "./machine/sorted/SortedTree.ts"
 
@@ -234,6 +235,9 @@ const endsOf = ({ after, max, min, prefix, reverse }: AnyRange): Record<"starts"
  * Returns the entries within the bounds, in order. Its time depends on the number of entries that
  * it returns, and hardly on the size of the map.
  *
+ * Throws a `TypeError` for an unknown option, and for one of the wrong type, such as the `prefix`
+ * `"ann"` if the keys are tuples.
+ *
  * **Example** (Two pages of a search)
  *
  * ```ts
@@ -253,6 +257,7 @@ export const range: {
 } = dual((args) => isSortedMap(args[0]), <V>(self: SortedMap<unknown, V>, bounds: AnyRange = {}) => {
   const { limit = Infinity, reverse = false } = bounds
   const { starts, stops } = endsOf(bounds)
+  RangeChecks.check(treeOf(self), bounds)
   const inOrder = (a: unknown, b: unknown): number => reverse ? compare(b, a) : compare(a, b)
   const start = starts.toSorted((a, b) => inOrder(a.key, b.key) || Number(a.isOpen) - Number(b.isOpen)).at(-1)
   const stop = stops.toSorted((a, b) => inOrder(a.key, b.key) || Number(b.isOpen) - Number(a.isOpen)).at(0)

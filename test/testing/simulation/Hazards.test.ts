@@ -1,9 +1,7 @@
 /** A simulation warns of the mistakes that servers accept, and of nothing in a healthy machine. */
 import { assert, describe, it } from "@effect/vitest"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { vi } from "vitest"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
@@ -24,7 +22,7 @@ const base = { command: Schema.Int, result: Schema.Void, query: Schema.Void, ans
 const sum = { ...base, state: Schema.Finite, initial: 0, apply: (state: number) => ({ state, result: undefined }) }
 
 class Card extends Schema.Class<Card>("Card")({ points: Schema.Int }) {
-  isUsed = false
+  readonly seen = new WeakSet()
 }
 
 const mistakes = {
@@ -37,7 +35,7 @@ const mistakes = {
   "3 calls Math.pow": warningsOf(
     StateMachine.make({ ...sum, apply: (_, years) => ({ state: Math.pow(1.05, years), result: undefined }) })
   ),
-  "Card drops its field isUsed": warningsOf(StateMachine.make({
+  "the undeclared field seen is dropped": warningsOf(StateMachine.make({
     ...base,
     state: Schema.NullOr(Card),
     initial: null,
@@ -124,41 +122,11 @@ describe("a primaryKey", () => {
   const counts = { a: 1, b: 2 }
   const at = new Date(5)
   const json = ({ items }: { items: unknown }) => JSON.stringify(items)
-  const listed = ({ items }: { items: Iterable<unknown> }) => JSON.stringify([...items])
   const sorted = ({ items }: { items: Set<string> }) => [...items].toSorted((a, b) => a.localeCompare(b)).join()
-  let calls = 0
 
-  it.effect.each(
-    [
-      ["the whole payload", Schema.Date, at, JSON.stringify],
-      ["a whole payload with a Chunk", Schema.Chunk(Schema.Int), Chunk.make(1, 2), JSON.stringify],
-      ["the whole payload of derived commands", Schema.Int, undefined, JSON.stringify],
-      ["a struct", Schema.Struct({ a: Schema.Int, b: Schema.Int }), counts, json],
-      ["a record in a list", Schema.Array(Counts), [counts], json],
-      ["a record in a class", Cart, new Cart({ counts, at }), json],
-      ["a record in an Option", Schema.Option(Counts), Option.some(counts), json],
-      ["a Map", Schema.ReadonlyMap(Schema.String, Schema.Int), new Map(Object.entries(counts)), listed],
-      ["a Set", Names, new Set("ab"), listed]
-    ] as const
-  )(
-    "warns of a key that is made from %s",
-    ([, schema, items, keyOf]) =>
-      Effect.map(functionWarningsOf(schema, items, keyOf), (found) => {
-        assert.lengthOf(found, 1)
-        assert.include(found[0], "the primaryKey of Pay depends on the order of the payload's fields or entries")
-      })
-  )
-
-  it.effect.each(
-    [
-      ["a random id", () => crypto.randomUUID()],
-      ["the date", () => new Date().toDateString()],
-      ["a counter", () => `call ${calls++}`]
-    ] as const
-  )("warns of a key that is %s", ([, keyOf]) =>
-    Effect.map(functionWarningsOf(Schema.Int, 1, keyOf), (found) => {
-      assert.lengthOf(found, 1)
-      assert.include(found[0], "the primaryKey of Pay depends on a clock, random numbers or a counter")
+  it.effect("is named in the failure if clients refuse its calls", () =>
+    Effect.map(Effect.flip(functionWarningsOf(Counts, counts, json)), ({ message }) => {
+      assert.include(message, "Possible cause: the primaryKey of Pay depends on the order")
     }))
 
   it.effect("is named in the failure if it always throws", () =>

@@ -99,7 +99,7 @@ const valuesIn: Readonly<Record<Part, (part: unknown) => ReadonlyArray<unknown>>
 
 /**
  * The depth of a decoded copy decides, because the value itself may differ on a server that has
- * restored a snapshot. For example, a snapshot drops the properties that its schema lacks. The
+ * restored a snapshot. For example, a snapshot may drop properties that its schema lacks. The
  * first search only spares flat values that copy, so its bound is lower. If the copy fails, the
  * value itself is measured, because Effect reports some overflows as ordinary failures.
  */

@@ -22,6 +22,8 @@ export interface Encoding {
    * field knows that no data is lost (`state/Defaults.ts`).
    */
   readonly marksDefaults?: true | undefined
+  /** Keeps undeclared properties, absent fields that have a default, and a `Buffer`'s class. */
+  readonly keepsExtras?: true | undefined
   /** Warns of values that would not be restored exactly. The written bytes stay the same. */
   readonly notesLosses?: true | undefined
   /**

@@ -6,6 +6,18 @@ import { type ConversionEncodings, type Encodings, ordered, sorted, whole } from
 
 const conversion: ConversionEncodings = { old: { keepsUnfit: true }, next: ordered, hash: sorted }
 
+export const beforeExtras: Encodings = {
+  snapshot: { isLenient: true, isPrecise: true, keepsUnfit: true, marksDefaults: true, notesLosses: true },
+  comparison: { isLenient: true, isPrecise: true, keepsUnfit: true },
+  hashedCopy: { isLenient: true, keepsUnfit: true },
+  initial: { isLenient: true, isPrecise: true },
+  conversion: {
+    old: { isLenient: true, isPrecise: true, keepsUnfit: true, marksDefaults: true, notesLosses: true },
+    next: { isLenient: true, isPrecise: true, notesLosses: true },
+    hash: { isLenient: true, sorts: "ExceptJsonText" }
+  }
+}
+
 export const beforePreciseValues: Encodings = {
   snapshot: { keepsUnfit: true, marksDefaults: true },
   comparison: { keepsUnfit: true },

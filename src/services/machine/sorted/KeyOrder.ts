@@ -76,6 +76,24 @@ export const compare = (a: unknown, b: unknown): number => {
   return rankOf(a) - rankOf(b)
 }
 
+/** The first place at which two keys differ. */
+interface Mismatch {
+  /** The index of that place in each tuple around it, the outermost first. */
+  readonly path: ReadonlyArray<number>
+  /** True if the keys have different types there, and not only different values. */
+  readonly isOfType: boolean
+}
+
+export const mismatchOf = (a: unknown, b: unknown): Mismatch => {
+  if (!Array.isArray(a) || !Array.isArray(b)) return { path: [], isOfType: rankOf(a) !== rankOf(b) }
+  const length = Math.min(a.length, b.length)
+  let i = 0
+  while (i < length && compare(a[i], b[i]) === 0) i++
+  if (i === length) return { path: [i], isOfType: false }
+  const { isOfType, path } = mismatchOf(a[i], b[i])
+  return { path: [i, ...path], isOfType }
+}
+
 /** Returns a bound just above all tuples that begin with `parts`. */
 export const endOfTuple = (parts: unknown): unknown => {
   if (Array.isArray(parts)) return [...parts, top]

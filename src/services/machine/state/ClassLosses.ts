@@ -9,7 +9,9 @@ import type * as SchemaAST from "effect/SchemaAST"
 import { changed } from "../encoding/SchemaLayout.ts"
 import { type Convert, noteLoss } from "./Conversion.ts"
 
-const holdsData = (object: object, key: PropertyKey): boolean => {
+const isEnumerable = (object: object, key: string): boolean => Object.prototype.propertyIsEnumerable.call(object, key)
+
+export const holdsData = (object: object, key: PropertyKey): boolean => {
   const value: unknown = Object.getOwnPropertyDescriptor(object, key)?.value
   return value !== undefined && typeof value !== "function"
 }
@@ -39,7 +41,8 @@ export const watchedClass = (name: string, ast: SchemaAST.AST, convert: Convert)
     if (indexSignatures.length > 0) return convert(value, run)
     // For an error, look only at enumerable fields. Every error has others, such as its stack.
     for (const key of object instanceof Error ? Object.keys(object) : Reflect.ownKeys(object)) {
-      if (!declared.has(key) && holdsData(object, key)) noteLoss(run, dropped(key))
+      const isExtra = run.extras !== undefined && typeof key === "string" && isEnumerable(object, key)
+      if (!declared.has(key) && !isExtra && holdsData(object, key)) noteLoss(run, dropped(key))
     }
     return convert(value, run)
   }

@@ -9,7 +9,7 @@ import type * as SchemaAST from "effect/SchemaAST"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import type { InputFilters } from "../encoding/InputFilters.ts"
 import type { Encoding } from "../encoding/StateEncoding.ts"
-import { containsItself, KeyLists, landmark } from "./Tree.ts"
+import { Box, bufferType, containsItself, KeyLists, landmark } from "./Tree.ts"
 
 /** Stands for the value of an absent field. */
 export const absent: unique symbol = Symbol("absent")
@@ -83,10 +83,31 @@ interface Findings {
   inexact: ReadonlyArray<string>
 }
 
+/** A property that the schema lacks, or an absent field that a default would fill (`Extras.ts`). */
+export interface Extra {
+  readonly key: string
+  /** The number of declared fields before the property. */
+  readonly after: number
+  readonly value: unknown
+  readonly isOfInstance?: boolean
+}
+
+/** Converts the extras of a struct to their stored form and back (`ExtraValues.ts`). */
+export interface ExtraCodec {
+  /** True once the tree has extras or a `Buffer`. Such a snapshot has format 6. */
+  isUsed: boolean
+  readonly write: (extras: ReadonlyArray<Extra>, run: Run) => Work<ReadonlyArray<unknown>>
+  readonly read: (stored: unknown, run: Run) => Work<ReadonlyArray<Extra> | Refusal>
+}
+
 /** One pass over a state or a tree, with its fixed options, its findings and its position. */
 export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notesLosses">, Findings {
   readonly pace: SlicedWork.Pace
   readonly lists: KeyLists
+  /** Absent if the pass drops extras, or reads a tree that has none. */
+  readonly extras?: ExtraCodec | undefined
+  /** True on the encoded side of a program's transformation, if the pass has `extras`. */
+  isEncoded: boolean
   /** The innermost declared field around the current value. */
   field?: string | undefined
   /**
@@ -104,11 +125,15 @@ export interface Run extends Pick<Encoding, "excused" | "marksDefaults" | "notes
 export const begin = (lists: KeyLists = new KeyLists(), pace: SlicedWork.Pace = new SlicedWork.Pace()): Run => ({
   pace,
   lists,
+  isEncoded: false,
   dropped: 0,
   lost: 0,
   unfit: 0,
   inexact: []
 })
+
+/** Begins a separate pass, for a conversion that must not affect the findings of the snapshot. */
+export const aside = ({ extras, pace }: Run): Run => ({ ...begin(new KeyLists(), pace), extras })
 
 export const lossesMax = 32
 
@@ -125,6 +150,13 @@ export const noteLoss = (run: Run, problem: string): void => {
 export const watchedBytes = (bytes: Uint8Array, run: Run): Uint8Array => {
   if (bytes.constructor !== Uint8Array) noteLoss(run, `a ${bytes.constructor.name} becomes a Uint8Array`)
   return bytes
+}
+
+/** Returns the form of bytes in a stored tree. */
+export const storedBytes = (bytes: Uint8Array, run: Run): Uint8Array | Box => {
+  if (run.extras === undefined || !Buffer.isBuffer(bytes)) return watchedBytes(bytes, run)
+  run.extras.isUsed = true
+  return new Box(bufferType, bytes)
 }
 
 /** Converts a type that a schema treats as opaque and that has no parts, such as `Date`. */

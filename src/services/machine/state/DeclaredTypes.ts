@@ -27,6 +27,7 @@ import {
   Refusal,
   type Run,
   type Scalar,
+  storedBytes,
   Task,
   watchedBytes,
   type Work
@@ -289,6 +290,14 @@ const scalars: Readonly<Record<string, (isSorted: boolean) => Scalar>> = {
 
 export const typeOf = (ast: SchemaAST.AST): string => findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
 
+/**
+ * True for a schema from `Schema.Class` or a variant such as `Schema.TaggedClass`. Such a schema
+ * has the struct of its fields both as its type parameter and as its encoded side.
+ */
+export const isClass = (ast: SchemaAST.AST): boolean =>
+  ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
+  ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
+
 export const isCollection = (value: unknown): boolean =>
   typeof value === "object" && value !== null && Symbol.iterator in value &&
   Object.values(collections).some(({ is }) => is(value))
@@ -302,7 +311,8 @@ export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: st
   if (collections[type] !== undefined) return collection(compiler, ast, type, collections[type])
   if (choices[type] !== undefined) return choice(compiler, ast, type, choices[type])
   if (type === "Uint8Array") {
-    return (value, run) => value instanceof Uint8Array ? watchedBytes(value, run) : expected(type)
+    const convert = compiler.isStored && compiler.isWriting ? storedBytes : watchedBytes
+    return (value, run) => value instanceof Uint8Array ? convert(value, run) : expected(type)
   }
   const scalar = compiler.isStored ? scalars[type]?.(compiler.isSorted) : undefined
   if (scalar === undefined) return undefined

@@ -36,15 +36,25 @@ const isSame = (small: unknown, tree: unknown, run: Run): boolean => {
   return keys.length === size && keys.every((key) => Object.hasOwn(tree, key) && isSame(small[key], tree[key], run))
 }
 
-/** Returns the stored form of the field's default, or `absent` if the field has no default. */
-const defaultOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => {
+/** Returns the value that reading gives a field of this type if it is absent, or `absent`. */
+export const fillingOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => {
   const struct = new SchemaAST.Objects([new SchemaAST.PropertySignature("value", type)], [])
   try {
     const read = atOnce({ ...writer, isWriting: false }, struct)({}, run) as Refusal | { readonly value?: unknown }
-    if (read instanceof Refusal || !("value" in read)) return absent
-    return SlicedWork.finish(complete(writer.of(type), read.value, { ...run }))
+    return read instanceof Refusal || !("value" in read) ? absent : read.value
   } catch {
     // A default that throws must not prevent snapshots.
+    return absent
+  }
+}
+
+/** Returns the stored form of the field's default, or `absent` if the field has no default. */
+const defaultOf = (writer: Compiler, type: SchemaAST.AST, run: Run): unknown => {
+  const value = fillingOf(writer, type, run)
+  try {
+    return value === absent ? absent : SlicedWork.finish(complete(writer.of(type), value, { ...run }))
+  } catch {
+    // Nor must a default that can't be written.
     return absent
   }
 }

@@ -28,7 +28,7 @@ import {
   type Work
 } from "./Conversion.ts"
 import { copyOf } from "./Copies.ts"
-import { isCollection, isContainer, typeOf } from "./DeclaredTypes.ts"
+import { isClass, isCollection, isContainer, typeOf } from "./DeclaredTypes.ts"
 import * as PreciseValues from "./PreciseValues.ts"
 import * as RawValues from "./RawValues.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
@@ -73,7 +73,7 @@ const refusalFor = (cause: unknown): Refusal => {
  * string in JSON, and the text of a time zone has room for only two digits of hours.
  */
 const mayBeUnreadable = (ast: SchemaAST.AST): boolean =>
-  (ast.encoding !== undefined && !RawValues.isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"
+  (ast.encoding !== undefined && !isClass(ast)) || ast._tag === "ObjectKeyword" || typeOf(ast) === "TimeZone"
 
 /**
  * Returns a conversion that refuses the whole value if any part of it is unfit. It also refuses a
@@ -112,12 +112,13 @@ const whole = (writing: Compiler, ast: SchemaAST.AST, reading: Compiler = strict
  */
 const orElse = (convert: Convert, otherwise: Convert): Convert => {
   const slowly = inSlices(function*(value, run) {
-    const { field, inexact } = run
+    const { field, inexact, isEncoded } = run
     let result = convert(value, run)
     if (result instanceof Task) result = yield result
     if (!(result instanceof Refusal) || value === absent) return result
     run.field = field
     run.inexact = inexact
+    run.isEncoded = isEncoded
     run.unfit++
     result = otherwise(value, run)
     return result instanceof Task ? yield result : result
@@ -149,7 +150,7 @@ export const checker: Compiler = SchemaCompiler.make("Exact", checking(strict.Ex
  */
 export const sorter: Compiler = SchemaCompiler.make("Sorted", (ast, convert) =>
   orElse(
-    takesUnfitParts(ast) || RawValues.isClass(ast) ? convert : whole(strict.Sorted, ast),
+    takesUnfitParts(ast) || isClass(ast) ? convert : whole(strict.Sorted, ast),
     (value) => new Box(unfitType, typeof value === "object" ? null : value)
   ))
 

@@ -7,6 +7,7 @@
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"
 import { type Convert, passes, type Run } from "./Conversion.ts"
+import { carriedBy } from "./Extras.ts"
 import type { Properties } from "./Tree.ts"
 
 type Test = (value: unknown, run: Run) => boolean
@@ -22,6 +23,7 @@ const struct = ({ indexSignatures, propertySignatures: fields }: SchemaAST.Objec
     fields.reduce((count, { name, type }) => count + Number(name in value || !SchemaAST.isOptional(type)), 0)
   return (value, run) => {
     if (typeof value !== "object" || value === null || Object.getPrototypeOf(value) !== Object.prototype) return false
+    if (run.extras !== undefined && carriedBy(value) !== undefined) return false
     let count = 0
     for (const key in value) {
       if (tests.get(key)?.((value as Properties)[key], run) !== true) return false

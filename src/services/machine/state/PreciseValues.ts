@@ -23,8 +23,8 @@ import { allParts, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { watchedClass } from "./ClassLosses.ts"
 import {
   absent,
+  aside,
   attempt,
-  begin,
   type Compiler,
   complete,
   type Convert,
@@ -32,11 +32,12 @@ import {
   noteLoss,
   Refusal,
   type Run,
+  storedBytes,
   Task,
   type Work
 } from "./Conversion.ts"
 import { copyOf, isExact } from "./Copies.ts"
-import { typeOf } from "./DeclaredTypes.ts"
+import { isClass, typeOf } from "./DeclaredTypes.ts"
 import * as RawValues from "./RawValues.ts"
 import { replacing } from "./Replacing.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
@@ -118,16 +119,10 @@ const hasLeaf = (ast: SchemaAST.AST, name: string): boolean => {
  * values are kept within such a schema.
  */
 const mayExpectJson = (ast: SchemaAST.AST): boolean => {
-  if (RawValues.isClass(ast)) return false
+  if (isClass(ast)) return false
   if (ast.encoding === undefined) return ast._tag === "Declaration" && typeOf(ast) === ""
   return !ast.encoding.every(writesUnchanged) && ast.encoding.some(({ to }) => allParts(to).some(isUntyped))
 }
-
-/**
- * Begins a separate `Run`, which holds a conversion's counters and warnings, for a conversion that
- * must not affect those of the snapshot.
- */
-const aside = ({ pace }: Run): Run => begin(new KeyLists(), pace)
 
 const bytesOf = (tree: unknown): Uint8Array => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), false, true))
 
@@ -243,7 +238,7 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
  * schema may be one member of a union, and that outer box tells the reader which member to use.
  */
 const untypedLeaf = (encode: Convert): Convert => {
-  const boxInstances = replacing(leaf("Unknown", SchemaAST.unknown, (value) => value))
+  const boxInstances = replacing(leaf("Unknown", SchemaAST.unknown, (value) => value), storedBytes)
   return inSlices(function*(value, run) {
     const plain = yield* attempt(encode, value, run)
     if (plain instanceof Refusal) return plain
@@ -262,16 +257,16 @@ const nameOf = (ast: SchemaAST.AST): string => String(ast.annotations?.["identif
 const watched = (ast: SchemaAST.AST, convert: Convert): Convert => {
   const isLinked = ast._tag === "Declaration" && ["", "Redacted"].includes(typeOf(ast))
   if (ast.encoding === undefined && !isLinked) return convert
-  if (RawValues.isClass(ast)) return watchedClass(nameOf(ast), ast, convert)
+  if (isClass(ast)) return watchedClass(nameOf(ast), ast, convert)
   const isLenient = ast.encoding === undefined || allParts(ast).some(isUntyped)
   const problem = `the transformation of ${nameOf(ast)} reads back another value, or its fields in another order`
   const readingBack = inSlices(function*(value, run) {
-    const { inexact } = run
+    const { inexact, isEncoded } = run
     const tree = yield* attempt(convert, value, run)
     run.readBack = undefined
     if (tree instanceof Refusal) return tree
     try {
-      const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run) })
+      const copy = yield* attempt(reader.of(ast), yield* copyOf(tree, isLenient), { ...run, ...aside(run), isEncoded })
       // Leave an unreadable tree to `ExactState.ts`, which finds it by its own test read. It skips
       // that test if `run.readBack` is set. Its test isn't lenient, so set `run.readBack` only if
       // this read wasn't lenient either.

@@ -10,7 +10,19 @@ import { propertiesOf } from "../../../support/Properties.ts"
 import { allParts, changed } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import * as SortedSchema from "../sorted/SortedSchema.ts"
-import { absent, atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
+import {
+  absent,
+  atOnce,
+  chain,
+  type Compiler,
+  type Convert,
+  expected,
+  inSlices,
+  Refusal,
+  storedBytes,
+  Task
+} from "./Conversion.ts"
+import { isClass } from "./DeclaredTypes.ts"
 import * as SchemaCompiler from "./SchemaCompiler.ts"
 import * as Times from "./Times.ts"
 import { Box, type Properties, Unstorable } from "./Tree.ts"
@@ -39,14 +51,6 @@ const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   URL: Schema.URL,
   SortedMap: SortedSchema.make(Schema.Any, Unknown)
 })
-
-/**
- * True for a schema from `Schema.Class` or a variant such as `Schema.TaggedClass`. Such a schema
- * has the struct of its fields both as its type parameter and as its encoded side.
- */
-export const isClass = (ast: SchemaAST.AST): boolean =>
-  ast._tag === "Declaration" && ast.encoding?.length === 1 && ast.encoding[0].to._tag === "Objects" &&
-  ast.typeParameters[0]?._tag === "Objects" && ast.annotations?.["~sentinels"] !== undefined
 
 const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {
   const fields = ast.encoding?.[0].to
@@ -152,7 +156,8 @@ const make = (
     if (typeof value === "symbol" && value !== absent && Symbol.keyFor(value) === undefined) {
       throw unstorable("a symbol that is not of Symbol.for", value)
     }
-    if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value
+    if (typeof value !== "object" || value === null) return value
+    if (value instanceof Uint8Array) return compiler.isWriting ? storedBytes(value, run) : value
     return isPlain(value) ? compiler.of(Array.isArray(value) ? items : properties)(value, run) : ofKind(value, run)
   }
   const compiler = SchemaCompiler.make(

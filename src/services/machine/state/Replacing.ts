@@ -4,10 +4,10 @@
  * such a part aren't copied.
  */
 import { isPlain } from "../json/JsonDraft.ts"
-import { type Convert, inSlices, Refusal, Task, watchedBytes } from "./Conversion.ts"
+import { type Convert, inSlices, Refusal, type Run, Task } from "./Conversion.ts"
 import { type Properties, put } from "./Tree.ts"
 
-export const replacing = (replace: Convert): Convert => {
+export const replacing = (replace: Convert, replaceBytes?: (bytes: Uint8Array, run: Run) => unknown): Convert => {
   const parts = inSlices(function*(given, run) {
     const object = given as Properties
     const keys = Array.isArray(given) ? undefined : run.lists.take(object)
@@ -32,7 +32,7 @@ export const replacing = (replace: Convert): Convert => {
   const convert: Convert = (value, run) => {
     if (typeof value === "function" || typeof value === "symbol") return replace(value, run)
     if (typeof value !== "object" || value === null) return value
-    if (value instanceof Uint8Array) return watchedBytes(value, run)
+    if (value instanceof Uint8Array) return replaceBytes?.(value, run) ?? value
     const isData = isPlain(value) && typeof (value as Properties)["toJSON"] !== "function"
     return isData ? parts(value, run) : replace(value, run)
   }

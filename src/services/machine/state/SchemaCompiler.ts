@@ -20,7 +20,8 @@ import {
   type Run,
   Task
 } from "./Conversion.ts"
-import { boxing, builtIn, typeOf } from "./DeclaredTypes.ts"
+import { boxing, builtIn, isClass, typeOf } from "./DeclaredTypes.ts"
+import * as Extras from "./Extras.ts"
 import * as OwnTrees from "./OwnTrees.ts"
 import { struct } from "./Structs.ts"
 import { Box, jsonType } from "./Tree.ts"
@@ -85,10 +86,18 @@ const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArra
   const anything = Schema.optionalKey(Schema.Unknown).ast
   return chain(compiler, [
     compiler.inner().of(changed(ast, { encoding: undefined })),
-    ...links.flatMap(({ to, transformation }, i) => [
-      asField(compiler, changed(anything, { encoding: [new SchemaAST.Link(anything, transformation)] })),
-      (i === links.length - 1 ? compiler : compiler.inner()).of(to)
-    ])
+    ...links.flatMap(({ to, transformation }, i) => {
+      const transform = asField(
+        compiler,
+        changed(anything, { encoding: [new SchemaAST.Link(anything, transformation)] })
+      )
+      const encoded = (i === links.length - 1 ? compiler : compiler.inner()).of(to)
+      const isOfClass = i === 0 && isClass(changed(ast, { encoding: links.slice(0, 1) }))
+      return [
+        isOfClass && !compiler.isWriting ? Extras.constructing(to, transform) : transform,
+        Extras.onSide(!isOfClass, encoded)
+      ]
+    })
   ])
 }
 

@@ -8,6 +8,7 @@
  *         | "\0tree 3" · tree       also with marked defaults, from the same level on
  *         | "\0tree 4" · tree       also with irregular times; see `Times.ts`
  *         | "\0tree 5" · tree       also with precise values, from `firstLevel.preciseValues` on
+ *         | "\0tree 6" · tree       also with extras or a Buffer, from `firstLevel.stateExtras` on
  *         | whole state             see `legacy/WholeState.ts`
  * ```
  */
@@ -28,6 +29,7 @@ import * as DeepJson from "../json/DeepJson.ts"
 import * as WholeState from "../legacy/WholeState.ts"
 import { attempt, begin, type Compiler, complete, lossesMax, Refusal, type Run } from "./Conversion.ts"
 import * as ExactState from "./ExactState.ts"
+import * as ExtraValues from "./ExtraValues.ts"
 import * as FailurePath from "./FailurePath.ts"
 import { isPlainSchema } from "./PlainSchemas.ts"
 import * as PreciseValues from "./PreciseValues.ts"
@@ -85,18 +87,21 @@ const timesMark = new TextEncoder().encode("\0tree 4")
 
 const preciseMark = new TextEncoder().encode("\0tree 5")
 
+const extrasMark = new TextEncoder().encode("\0tree 6")
+
 export const hasIrregularTimes = (bytes: Uint8Array): boolean => startsWith(bytes, timesMark)
 
 export const hasPreciseValues = (bytes: Uint8Array): boolean => startsWith(bytes, preciseMark)
 
 const markFor = (run: Run): Uint8Array => {
+  if (run.extras?.isUsed) return extrasMark
   if (run.hasPreciseValues) return preciseMark
   if (run.hasIrregularTimes) return timesMark
   return run.hasDefaults ? defaultsMark : run.unfit > 0 ? unfitMark : mark
 }
 
 const hasMark = (bytes: Uint8Array): boolean =>
-  [mark, unfitMark, defaultsMark, timesMark, preciseMark].some((one) => startsWith(bytes, one))
+  [mark, unfitMark, defaultsMark, timesMark, preciseMark, extrasMark].some((one) => startsWith(bytes, one))
 
 const pieceBytes = 64 << 10
 
@@ -181,8 +186,9 @@ export interface Survey {
  */
 export const surveying = (schema: Schema.Constraint, encoding: Encoding): (state: unknown) => Survey => {
   const writing = writingOf(schema)
+  const extraCodec = ExtraValues.codecsOf(schema.ast)
   return (state) => {
-    const run: Run = { ...begin(), notesLosses: true }
+    const run: Run = { ...begin(), notesLosses: true, extras: encoding.keepsExtras && extraCodec() }
     TreeWriter.gathered(writing(state, encoding, run))
     return { losses: run.inexact.map(inOneLine), size: run.lists.size }
   }
@@ -290,22 +296,31 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
   const writing = writingOf(schema)
   const warnIfInexact = warningOnce()
   const reader = ExactState.reader(schema.ast)
+  const extraCodec = ExtraValues.codecsOf(schema.ast)
+  const beginWriting = ({ keepsExtras, marksDefaults }: Encoding): Run => ({
+    ...begin(),
+    marksDefaults,
+    extras: keepsExtras && extraCodec()
+  })
+  const beginReading = (head: Uint8Array, lists: KeyLists): Run =>
+    startsWith(head, extrasMark)
+      ? { ...begin(lists), hasPreciseValues: true, extras: extraCodec() }
+      : { ...begin(lists), hasPreciseValues: hasPreciseValues(head) }
   const content: StateContent<S> = {
     encode: (state, encoding) =>
       encoding === undefined || encoding.isWhole
         ? whole.encode(state)
-        : TreeWriter.gathered(writing(state, encoding, { ...begin(), marksDefaults: encoding.marksDefaults })),
+        : TreeWriter.gathered(writing(state, encoding, beginWriting(encoding))),
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)
-      const run: Run = { ...begin(lists), hasPreciseValues: hasPreciseValues(bytes) }
-      return SlicedWork.finish(stateOf(schema, tree, reader, run))
+      return SlicedWork.finish(stateOf(schema, tree, reader, beginReading(bytes, lists)))
     },
     write: (state, encoding, observe) =>
       Stream.suspend(() => {
         if (encoding === undefined || encoding.isWhole) return Stream.fromArray(inPieces(whole.encode(state)))
-        const { excused, marksDefaults, notesLosses } = encoding
-        const run: Run = { ...begin(), excused, marksDefaults, notesLosses }
+        const { excused, notesLosses } = encoding
+        const run: Run = { ...beginWriting(encoding), excused, notesLosses }
         return Stream.onEnd(writeTree(schema, state, writing(state, encoding, run), run, observe), warnIfInexact(run))
       }),
     read: <E>(content: Stream.Stream<Uint8Array, E>, observe?: Observer, excused?: InputFilters) =>
@@ -318,10 +333,10 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
           if (lost !== undefined && whole.encode(state).length < bytes.length) throw readInPart(lost)
           return state
         }
-        const isPrecise = hasPreciseValues(yield* incoming.peek(mark.length))
+        const head = Uint8Array.from((yield* incoming.peek(mark.length)).subarray(0, mark.length))
         const { lists, tree } = yield* readTree(incoming)
         const reading = (filters?: InputFilters) => {
-          const run: Run = { ...begin(lists), hasPreciseValues: isPrecise, excused: filters }
+          const run: Run = { ...beginReading(head, lists), excused: filters }
           return Effect.map(SlicedWork.run(stateOf(schema, tree, reader, run)), (state) => ({ run, state }))
         }
         // Read with all filters first, because they may choose between the members of a union. Only

@@ -12,9 +12,8 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { allParts, describe, listTags, partsOf } from "../encoding/SchemaLayout.ts"
-import { isContainer, typeOf } from "./DeclaredTypes.ts"
+import { isClass, isContainer, typeOf } from "./DeclaredTypes.ts"
 import { isOwnKey } from "./OwnTrees.ts"
-import { isClass } from "./RawValues.ts"
 
 /** Maps a short hash of each place to a short hash of its form. */
 export type StateOutline = Readonly<Record<string, string>>

@@ -8,12 +8,15 @@
  */
 import * as SchemaAST from "effect/SchemaAST"
 import { findFieldId } from "../encoding/SchemaLayout.ts"
+import { isPlain } from "../json/JsonDraft.ts"
+import { holdsData } from "./ClassLosses.ts"
 import {
   absent,
   atOnce,
   type Compiler,
   type Convert,
   expected,
+  type Extra,
   inSlices,
   noteLoss,
   Refusal,
@@ -22,6 +25,7 @@ import {
   type Work
 } from "./Conversion.ts"
 import * as Defaults from "./Defaults.ts"
+import * as Extras from "./Extras.ts"
 import { Box, type Properties, put } from "./Tree.ts"
 
 interface Property {
@@ -35,6 +39,8 @@ interface Field extends Property {
   readonly id: number
   readonly from: string
   readonly isDefault: Defaults.Test | undefined
+  /** Returns true if the field may be absent from a state, although reading would fill it. */
+  readonly isFilled: (run: Run) => boolean
 }
 
 /** Stands in for a field that its transformation omits, so that the field keeps its position. */
@@ -65,8 +71,11 @@ const fieldsOf = (compiler: Compiler, ast: SchemaAST.Objects): ReadonlyArray<Fie
     const id = findFieldId(name, encoded)
     const needsId = id !== idOfName(name) || isMarked(name) || ast.indexSignatures.length > 0
     const key = isStored && needsId ? `\0${id}` : name
+    const mayBeFilled = isWriting && signature.type.encoding !== undefined && SchemaAST.isOptional(signature.type)
+    let isFilled: boolean | undefined
     return {
       id,
+      isFilled: (run) => isFilled ??= mayBeFilled && Defaults.fillingOf(compiler, signature.type, run) !== absent,
       from: isWriting ? name : key,
       to: isWriting ? key : name,
       convert: isSorted && SchemaAST.isOptional(signature.type) ? withoutUndefined(convert) : convert,
@@ -165,6 +174,45 @@ const dropStored = (tree: unknown, run: Run): void => {
   if (tree !== undefined && !Defaults.isMarked(tree)) run.lost++
 }
 
+/** Returns the extra for an undeclared property. The methods of an instance are not state. */
+const undeclared = (object: Properties, key: string, after: number): ReadonlyArray<Extra> => {
+  const isOfInstance = !isPlain(object)
+  if (isOfInstance && !holdsData(object, key)) return []
+  // Don't run a getter, which could throw. As a function, it is reported as a loss.
+  const { get, value } = Object.getOwnPropertyDescriptor(object, key) ?? {}
+  return [{ key, after, value: get ?? value, isOfInstance }]
+}
+
+/** The converted properties of a struct. */
+interface Parts {
+  readonly prototype: unknown
+  readonly keys: Array<string>
+  readonly values: Array<unknown>
+  readonly extras: ReadonlyArray<Extra>
+}
+
+/** Builds a converted struct, with its extras in the form that its place needs (`Extras.ts`). */
+function* building(compiler: Compiler, shape: Shape, parts: Parts, run: Run): Work<object> {
+  const { extras, keys, prototype, values } = parts
+  const object: Properties = prototype === null ? Object.create(null) : {}
+  if (extras.length === 0) return yield* built(object, keys, values, run)
+  const { isStored, isWriting } = compiler
+  if (isWriting ? !isStored : run.isEncoded) return Extras.carrying(yield* built(object, keys, values, run), extras)
+  if (!isWriting) {
+    // A later schema may require a field that was absent. Its default then stays.
+    const isRequired = ({ key }: Extra): boolean => shape.fields.some(({ isOptional, to }) => to === key && !isOptional)
+    Extras.insert(keys, values, extras.filter((extra) => extra.value !== absent || !isRequired(extra)))
+  } else if (run.extras !== undefined) {
+    const stored = yield* run.extras.write(extras, run)
+    if (stored.length > 0) {
+      run.extras.isUsed = true
+      keys.push(Extras.storedKey)
+      values.push(stored)
+    }
+  }
+  return yield* built(object, keys, values, run)
+}
+
 export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const { isSorted, isStored, isWriting } = compiler
   const shape = new Shape(compiler, ast)
@@ -186,6 +234,11 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
     const outer = run.field
     const isWatched = keepsPlaces && object !== run.encoded
     if (isWatched && !isSame) noteLoss(run, `${name} turns an instance into a plain object`)
+    const findsExtras = isWriting && run.extras !== undefined && !run.isEncoded
+    const stored = isStored && !isWriting ? object[Extras.storedKey] : undefined
+    const known = stored && run.extras ? yield* run.extras.read(stored, run) : Extras.carriedBy(object)
+    if (known instanceof Refusal) return known
+    const extras = known?.slice() ?? []
     // Visit the object's own keys first, and then the schema's fields that the object lacks,
     // because those may have defaults.
     for (let i = 0; i < own.length || seen.length < shape.fields.length; i++) {
@@ -198,19 +251,25 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       if (property instanceof Refusal) return property.at(key)
       if (property === undefined) {
         isSame = false
-        if (isWatched) noteLoss(run, `${name} drops an undeclared property`)
+        if (findsExtras) extras.push(...undeclared(object, key, keys.length))
+        else if (isWatched) noteLoss(run, `${name} drops an undeclared property`)
         if (isWriting) run.dropped++
-        else if (isStored) dropStored(object[key], run)
+        else if (isStored && key !== Extras.storedKey) dropStored(object[key], run)
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
       if (i >= own.length && part !== absent) run.isIrregular = true
       if (field !== undefined) run.field = key
+      const { inexact } = run
       let result = property.convert(isOmitted(part) ? absent : Defaults.unmarked(part), run)
       if (result instanceof Task) result = yield result
       run.field = outer
       if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
+      if (part === absent && findsExtras && field?.isFilled(run) === true) {
+        extras.push({ key, after: 0, value: absent })
+        run.inexact = inexact
+      }
       if (run.marksDefaults && result !== absent && field?.isDefault?.(part, result, run) === true) {
         run.hasDefaults = true
         result = Defaults.marked(result)
@@ -221,7 +280,8 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       keys.push(property.to)
       values.push(result)
     }
-    const result = isSame ? object : yield* built(prototype === null ? Object.create(null) : {}, keys, values, run)
+    const parts: Parts = { prototype, keys, values, extras }
+    const result = isSame && extras.length === 0 ? object : yield* building(compiler, shape, parts, run)
     if (isWriting && isStored) run.lists.keep(result, keys)
     return result
   })

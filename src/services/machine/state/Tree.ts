@@ -23,6 +23,9 @@ export class Box {
  */
 export const jsonType = "JSON"
 
+/** The type of a box around the bytes of a `Buffer`. `TreeReader.ts` unwraps it. */
+export const bufferType = "Buffer"
+
 export type Properties = Record<string, unknown>
 
 export const put = (object: Properties, key: string, value: unknown): void => {

@@ -4,7 +4,7 @@
  */
 import { unreadable } from "../../snapshot-content/ContentFrames.ts"
 import { Code, type Token } from "./Tokens.ts"
-import { Box, KeyLists, type Properties, put } from "./Tree.ts"
+import { Box, bufferType, KeyLists, type Properties, put } from "./Tree.ts"
 
 /** A value that is partly read: its token `End` is still to come. */
 interface Open {
@@ -14,6 +14,9 @@ interface Open {
   readonly items: Array<unknown>
   key: string | undefined
 }
+
+const boxOf = (type: string, value: unknown): Box | Buffer =>
+  type === bufferType && value instanceof Uint8Array ? Buffer.from(value.buffer) : new Box(type, value)
 
 export class TreeReader {
   readonly lists = new KeyLists()
@@ -54,7 +57,7 @@ export class TreeReader {
     if (object !== undefined) {
       this.lists.keep(object, items as Array<string>)
       this.#add(object)
-    } else if (code === Code.Box) this.#add(new Box(String(items[0]), items[1]))
+    } else if (code === Code.Box) this.#add(boxOf(String(items[0]), items[1]))
     // Concatenate with `+`, because unlike `join`, that copies no characters.
     else if (code === Code.LongText) this.#add(items.reduce((text: string, part) => text + String(part), ""))
     // Copy a short array to save memory: one that has grown by `push` keeps room for 16 more items.

@@ -26,6 +26,7 @@ import type { Committed } from "../interface/Requests.ts"
 import { tagOf } from "../keys/KeyedCommands.ts"
 import * as KeyedTimers from "../keys/KeyedTimers.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
+import * as RangeChecks from "../sorted/RangeChecks.ts"
 import { tally } from "../sorted/SortedTree.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
 import { type Observer, unorderedJson } from "../state/StateContent.ts"
@@ -378,7 +379,8 @@ export class CommandRunner<S, C, R> {
       if (mustFreeze) return Effect.andThen(this.freeze, this.apply(commands))
       const failures: Array<Failure> = []
       const { entries } = tally
-      const results = HandlerGlobals.withGlobals(() => commands.map((one) => this.#applyOne(one, failures)))
+      const applyAll = (): Array<Uint8Array> => commands.map((one) => this.#applyOne(one, failures))
+      const results = RangeChecks.during(this.rules.checksRanges, () => HandlerGlobals.withGlobals(applyAll))
       this.addedEntries += tally.entries - entries
       this.#parts.history.publish()
       let applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)

@@ -15,6 +15,7 @@ import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { StateHashing } from "../interface/StateHashing.ts"
 import * as KeyedCommands from "../keys/KeyedCommands.ts"
+import { beforeExtras } from "../legacy/EarlierEncodings.ts"
 import { initialBytesMax } from "../Limits.ts"
 import { latestEncodings } from "../state/LevelRules.ts"
 import {
@@ -74,7 +75,7 @@ const encodedIfFit = <S, C, R>(held: CommandRunner<S, C, R>, content: StateConte
 
 const encodedEvenIfUnfit = <S>(state: S, content: StateContent<S>): Uint8Array | undefined => {
   try {
-    const bytes = content.encode(state, latestEncodings.snapshot)
+    const bytes = content.encode(state, beforeExtras.snapshot)
     // Read the bytes once, because an entry that no server can read would stop them all.
     content.decode(bytes)
     return bytes.length <= initialBytesMax ? bytes : undefined

@@ -7,9 +7,11 @@ import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
-import { type ConversionEncodings, type Encoding, sorted } from "../encoding/StateEncoding.ts"
+import { type ConversionEncodings, sorted } from "../encoding/StateEncoding.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import { timerBytesMax } from "../Limits.ts"
+import * as RangeChecks from "../sorted/RangeChecks.ts"
+import type { Rules } from "../state/LevelRules.ts"
 import * as StateContent from "../state/StateContent.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { commandConverter } from "../typed/Contract.ts"
@@ -38,10 +40,14 @@ export function* calling<A>(convert: (old: A) => unknown, old: A): Generator<voi
   }
 }
 
-const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, encoding: Encoding) =>
+const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, rules: Rules) =>
   Effect.flatMap(
-    explained("the old state cannot be copied", content.read(content.write(old, encoding))),
-    (copy) => explained("the function state failed", SlicedWork.run(calling(convert, copy)))
+    explained("the old state cannot be copied", content.read(content.write(old, rules.encodings.conversion.old))),
+    (copy) =>
+      explained(
+        "the function state failed",
+        SlicedWork.run(RangeChecks.duringSteps(rules.checksRanges, calling(convert, copy)))
+      )
   )
 
 /**
@@ -68,17 +74,19 @@ export const state = (
   previous: Definition,
   next: Definition,
   old: unknown,
-  encodings: ConversionEncodings
+  rules: Rules
 ): Effect.Effect<unknown, string> => {
   if (keepsState(previous, next)) return Effect.succeed(old)
   const { content, conversions, version } = next
   const convert = conversions?.state
+  // A conversion removes a field by leaving it out of the schema. Without one, nothing may vanish.
+  const keepsExtras = convert === undefined ? rules.encodings.snapshot.keepsExtras : undefined
   const unfit = convert === undefined
     ? `the upgrade has no function state, and the state does not fit version ${version}`
     : `the result of the function state does not fit version ${version}`
   return Effect.flatMap(
-    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, encodings.old),
-    (value) => explained(unfit, content.read(content.write(value, encodings.next)))
+    convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, rules),
+    (value) => explained(unfit, content.read(content.write(value, { ...rules.encodings.conversion.next, keepsExtras })))
   )
 }
 

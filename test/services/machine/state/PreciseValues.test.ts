@@ -123,7 +123,7 @@ describe("a snapshot", () => {
     Effect.gen(function*() {
       const keys = Array.from({ length: 40 }, (_, i) => `key${i}`)
       const schema = Schema.Struct(Object.fromEntries(keys.map((key) => [key, Schema.optionalKey(Unknown)])))
-      const lines = yield* warningsOf(schema, keys.map((key) => ({ key0: Buffer.of(1), [key]: Buffer.of(1) })))
+      const lines = yield* warningsOf(schema, keys.map((key) => ({ key0: new WeakSet(), [key]: new WeakSet() })))
       assert.deepStrictEqual(lines.map((line) => line.match(/key\d+/g)?.join()), keys.slice(0, 32))
     }))
 
@@ -141,17 +141,12 @@ describe("a snapshot", () => {
 })
 
 const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
-  ["a Buffer as bytes", Schema.Uint8Array, Buffer.from("a")],
+  ["a Buffer as text", Schema.Uint8ArrayFromHex, Buffer.from("a")],
   ["a subclass", Schema.Array(Point), [new Point({ x: 1 }), new (class extends Point {})({ x: 1 })]],
-  ["an undeclared field", Point, Object.assign(new Point({ x: 1 }), { y: 1 })],
+  ["an undeclared instance", Point, Object.assign(new Point({ x: 1 }), { y: new Hidden(1) })],
   ["a symbol's field", Point, Object.assign(new Point({ x: 1 }), { [Symbol("y")]: 1 })],
   ["an instance as a struct", point, new Point({ x: 1 })],
-  ["an undeclared property", Schema.NullOr(point), { x: 1, y: 1 }],
-  [
-    "a filled key",
-    Schema.Struct({ x: Schema.optionalKey(Schema.Int).pipe(Schema.withDecodingDefaultKey(Effect.succeed(5))) }),
-    {}
-  ],
+  ["an undeclared property in JSON", Schema.fromJsonString(point), { x: 1, y: 1 }],
   ["toJSON", storedAsZero(Hidden), new Hidden(1)],
   ["Equal", storedAsZero(Comparable), new Comparable(1)],
   ["JSON text", Schema.fromJsonString(Unknown), map],
@@ -160,9 +155,7 @@ const losses: ReadonlyArray<readonly [string, AnySchema, unknown]> = [
   ["fromJsonString", Schema.fromJsonString(Schema.Struct({ a: Unknown })), { a: NaN }],
   ["-0 in JSON", Schema.fromJsonString(Schema.Finite), -0],
   ["RedactedFromValue", Schema.RedactedFromValue(Schema.Int), Redacted.make(1, { label: "a" })],
-  ["a Buffer in a map", Unknown, new Map([[1, Buffer.from("a")]])],
   ["encodeKeys", Schema.Struct({ at: Seconds }).pipe(Schema.encodeKeys({ at: "x" })), { at }],
-  ["a Buffer", Unknown, [Buffer.from("a")]],
   ["Defect", Schema.Defect(), new Error("a")]
 ]
 

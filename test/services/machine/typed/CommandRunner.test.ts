@@ -148,7 +148,7 @@ it.effect.each(["result", "event", "timer"])(
     })
 )
 
-it.effect("the limit of depth ignores a property that the schema lacks, and a snapshot drops", () =>
+it.effect("the limit of depth ignores a property that the schema lacks", () =>
   Effect.gen(function*() {
     const [version] = chainOf(
       Machine.make("folders", {
