@@ -316,7 +316,7 @@ describe("the audit", () => {
       yield* machine.on(cluster.client).propose()
     })
     return Effect.map(Effect.exit(run()), (exit) => {
-      assert.include(Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "it passed", "apply modified its state argument")
+      assert.include(Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "it passed", problem)
     })
   })
 })

@@ -18,6 +18,7 @@ import { keepState, refused, restoring, stateChangesSince } from "../machine/com
 import { owning } from "../machine/decorators/OwnedResults.ts"
 import { adopted } from "../machine/decorators/WrappedMachine.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
+import { isBookkeeping } from "../machine/encoding/OwnEntryKinds.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import { reordering } from "../machine/encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../machine/encoding/SchemaLayout.ts"
@@ -351,7 +352,7 @@ export class NamedMachine implements Hosted {
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
       this.#beforeApply?.(commands)
       this.#hasChanged = true
-      this.#entries += commands.length
+      for (const { command } of commands) if (!isBookkeeping(command)) this.#entries++
       const isRefused = isTooNew(this.machine, opened)
       if (!commands.some(({ command }) => isRefused(command))) return this.machine.apply(commands, store)
       const executed = commands.filter(({ command }) => !isRefused(command))

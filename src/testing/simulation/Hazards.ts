@@ -50,7 +50,7 @@ const watchingMath = <A>(work: () => A, onFraction: (name: string) => void): A =
 }
 
 const problems = {
-  events: "returns events, so servers fail it. Give the machine the schema event",
+  events: "returns events, which servers drop. Give the machine the schema event",
   math: "whose last digit differs between versions of Node, so an updated server may compute another state. "
     + "Let the client put the value into the command, or compute it in a query",
   nodeType: "which versions of Node decode differently, so an updated server may compute another state. "
@@ -139,7 +139,9 @@ const watching = <S, C, R, Q, A>(
         (name) => blame(name, `calls Math.${name}, ${problems.math}`)
       )
       if (schemas.event === undefined && (next.events?.length ?? 0) > 0) blame("events", problems.events)
-      for (const problem of KeyedTimers.problemsOf(next.timers ?? {}, keyedTags)) note(problem, () => problem)
+      // Servers fail such a command, and the expected answers must agree with theirs.
+      const [keyed] = KeyedTimers.problemsOf(next.timers ?? {}, keyedTags)
+      if (keyed !== undefined) throw new TypeError(keyed)
       inspect(before, command, next.state)
       return next
     }

@@ -176,13 +176,13 @@ describe("state machines beside the store", () => {
         result: Schema.Void,
         query: Schema.Void,
         answer: Schema.Int,
-        state: Schema.mutable(Schema.Array(Schema.Int)),
-        initial: [],
-        apply: (state, add) => {
-          state.push(add)
+        state: Schema.Date,
+        initial: new Date(0),
+        apply: (state, timeMs) => {
+          state.setTime(timeMs)
           return { state, result: undefined }
         },
-        respond: (state) => state.length
+        respond: (state) => state.getTime()
       })
       const { cluster } = yield* clusterOf(KeyValueStore.layerWithMachines({ careless: Careless }), 1)
       yield* failureOf(Careless.on(cluster.client, "careless").propose(1))

@@ -34,10 +34,6 @@ const wrongResult = "the result does not fit the success of the procedure"
 /** A line of a program, the cause with which its message begins, and a detail of that message. */
 const mistakes: ReadonlyArray<readonly [line: string, cause: string, detail?: string]> = [
   [
-    `plain({ ...ok, Bid: (state, { id }) => Result.succeed({ state, result, timers: { [id]: { atMs: 1, command: { _tag: "Close", id } } } }) })`,
-    "timers need the option usesTime: true of implement"
-  ],
-  [
     `timed({ ...ok, Bid: (state) => Result.succeed({ state, result, timers: { a: { atMs: 1, command: { _tag: "Shut" } } } }) })`,
     "a timer needs atMs, and a command of this machine with its _tag and payload"
   ],
@@ -110,10 +106,6 @@ describe("the compiler", () => {
     assert.isTrue(first.trim().startsWith(`Property '"${cause}"'`), message)
     assert.include(first, detail)
     assert.deepStrictEqual([...further, ...others], [])
-  })
-
-  it("names usesTime if a handler reads the time without it", () => {
-    assert.include(messagesOf(readsTime)[0], "timeMs needs the option usesTime: true")
   })
 
   it.each(otherMistakes)("refuses %s", (line) => {

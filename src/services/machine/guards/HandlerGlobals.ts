@@ -49,13 +49,13 @@ let outer = current()
 
 const RealDate = Date
 
-const currentMs = (): number => hasLeaderTime() ? timeMs : outer.Date.now()
+const now = (): number => hasLeaderTime() ? timeMs : outer.Date.now()
 
 const HandlerDate: DateConstructor = new Proxy(RealDate, {
-  apply: () => String(new RealDate(currentMs())),
+  apply: () => String(new RealDate(now())),
   construct: (_, given, target) =>
-    Reflect.construct(RealDate, given.length === 0 ? [currentMs()] : given, target === HandlerDate ? RealDate : target),
-  get: (_, name) => name === "now" ? currentMs : Reflect.get(RealDate, name)
+    Reflect.construct(RealDate, given.length === 0 ? [now()] : given, target === HandlerDate ? RealDate : target),
+  get: (_, name) => name !== "now" ? Reflect.get(RealDate, name) : hasLeaderTime() ? now : outer.Date.now
 })
 
 const random = (): number => {

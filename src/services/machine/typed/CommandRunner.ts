@@ -43,8 +43,6 @@ import { UnfitReport } from "./UnfitReport.ts"
 
 const done = Reply.success(new Uint8Array())
 
-const withoutEvents = "the state machine returns events, which reach no subscriber: give it the schema event"
-
 /**
  * A pure handler can draw a few random numbers through Effect, so only this many commands with
  * forbidden calls cause a warning.
@@ -52,6 +50,7 @@ const withoutEvents = "the state machine returns events, which reach no subscrib
 const impureCommandsWarned = 20
 
 const warnings = {
+  events: "the state machine returns events, which reach no subscriber: give it the schema event",
   timers: "the state machine sets timers, which are dropped until its cluster has the next feature level: "
     + "give it usesTime: true until then",
   keys: "a command has no idempotency key, although its procedure has a primaryKey, so a repetition applies again: "
@@ -217,15 +216,10 @@ export class CommandRunner<S, C, R> {
     return command
   }
 
-  /** Fails a command whose timers or events would go wrong. Low feature levels only warn. */
-  #checkOutputs({ events, timers }: Applied<S, C, R>): void {
-    const { history, keyedTags } = this.#parts
-    const hasEvents = (events?.length ?? 0) > 0
-    const problem = hasEvents && !history.hasEvents
-      ? withoutEvents
-      : timers !== undefined && keyedTags?.size
-      ? KeyedTimers.problemsOf(timers, keyedTags)[0]
-      : undefined
+  /** Fails a command whose timer would bypass an idempotency key. Low feature levels only warn. */
+  #checkTimers({ timers }: Applied<S, C, R>): void {
+    const { keyedTags } = this.#parts
+    const [problem] = timers !== undefined && keyedTags?.size ? KeyedTimers.problemsOf(timers, keyedTags) : []
     if (problem === undefined) return
     if (this.rules.guardsHandlers) throw new TypeError(problem)
     this.warn(problem)
@@ -239,6 +233,7 @@ export class CommandRunner<S, C, R> {
     const timerIds = fired !== undefined && hasTimerEventIds && events?.length
       ? TimerEventIds.idsOf(fired, events.map(sortedEvent))
       : undefined
+    if (next.events !== undefined && !history.hasEvents) this.warn(warnings.events)
     // Keep this the last step that can throw. `timers.change` makes all of its changes or none, so
     // a failed command leaves nothing behind.
     if (next.timers !== undefined) {
@@ -292,7 +287,7 @@ export class CommandRunner<S, C, R> {
       unencoded = next.result
       const reply = Reply.of(lenient.result, next.result)
       unencoded = undefined
-      this.#checkOutputs(next)
+      this.#checkTimers(next)
       if (this.#isFrozen) this.#freezer.freeze(next.state, before)
       const events = this.#keepOutputs(next, at, fired)
       this.#state = next.state

@@ -2,7 +2,7 @@
  * Tests that `TestCluster` detects mistakes in state machines at the first command. Otherwise they
  * would show only after a snapshot or on another server.
  */
-import { assert, describe, it, vi } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -131,7 +131,8 @@ it.effect("a test cluster finds a variable outside of the state", () =>
 
 it.effect("the simulation of a service audits its machines", () =>
   Effect.gen(function*() {
-    const times = { initial: [], apply: (state: Array<number>) => void state.push(Date.now()) }
+    let calls = 0
+    const times = { initial: [], apply: (state: Array<number>) => void state.push(calls++) }
     const { message } = yield* Effect.flip(
       Simulation.checkService(
         {
@@ -144,7 +145,7 @@ it.effect("the simulation of a service audits its machines", () =>
         { seeds: 1, size: 1, kinds: [] }
       )
     )
-    assert.include(message, "It calls Date.now()")
+    assert.include(message, "apply has returned different outcomes")
   }))
 
 describe("a value that is deeper than the stack", () => {
@@ -236,47 +237,6 @@ describe("the audit of a machine", () => {
         )
       )
     )
-
-  it.each<[string, () => unknown]>([
-    ["Date.now", () => Date.now() > Date.UTC(2020, 0)],
-    ["Date.now", () => Date.now() > Date.UTC(2020, 0) ? assert.fail("too late") : 0],
-    ["new Date", () => new Date().getUTCFullYear()],
-    ["new Date", () => new Date().getUTCDay()],
-    ["new Date", () => new Date().getUTCHours() < 12],
-    ["performance.now", () => performance.now() > 1e9],
-    ["Math.random", () => Math.random() < 1e-6],
-    ["crypto.randomUUID", () => crypto.randomUUID()]
-  ])("names %s and its line if it decides the outcome", (source, read) => {
-    assert.match(findings(() => [read()]), new RegExp(`It calls ${source}\\(\\) at .*StateAudit.test.ts\\S*:\\d+`))
-  })
-
-  it("accepts a clock that only measures, and restores the globals", () => {
-    const globals = () => [Date, Date.now, Date.prototype.constructor, Math.random, performance.now, crypto.randomUUID]
-    const before = globals()
-    const logged: Array<unknown> = []
-    assert.isEmpty(findings((_, n) => {
-      logged.push(new Date(), Date.now(), Math.random())
-      return [n]
-    }))
-    assert.sameOrderedMembers(globals(), before)
-  })
-
-  it("finds a clock that matters in one hour of the day", () => {
-    const hour = (new Date().getUTCHours() + 3) % 24
-    assert.include(findings(() => [new Date().getUTCHours() === hour], 24), "It calls new Date")
-  })
-
-  it("prints a log line once, and measures no negative time", ({ onTestFinished }) => {
-    const log = vi.spyOn(console, "log").mockReturnValue()
-    onTestFinished(() => log.mockRestore())
-    assert.isEmpty(findings(() => {
-      // oxlint-disable-next-line no-console
-      console.log(Date.now())
-      assert.isAbove(performance.now(), 0)
-      return []
-    }))
-    assert.lengthOf(log.mock.calls, 1)
-  })
 
   it("runs a pure function once, with ordinary dates", () => {
     const seen: Array<unknown> = []

@@ -1,4 +1,4 @@
-import { assert, describe, it, vi } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
@@ -9,7 +9,7 @@ import { counting, handlers, type procedures, Till } from "../../procedures/till
 
 /** `Emit` sets a timer with this command. */
 const tillWith = (command: Machine.Request<typeof procedures.commands[number]>) =>
-  Till.implement({ ...counting, usesTime: true })({
+  Till.implement(counting)({
     ...handlers,
     Emit: (state, _, { timeMs }) => Result.succeed({ state, timers: { due: { atMs: timeMs + 60_000, command } } })
   })
@@ -17,26 +17,24 @@ const tillWith = (command: Machine.Request<typeof procedures.commands[number]>) 
 const bypassing = tillWith({ _tag: "Pay", order: "a", cents: 1 })
 const harmless = tillWith({ _tag: "Emit", events: [] })
 
-describe("a timer whose procedure has a key", () => {
-  it.effect.each([[bypassing, 1], [harmless, 0]] as const)("gets one warning when it is set (%#)", ([till, count]) => {
-    const lines: Array<string> = []
-    return Effect.gen(function*() {
-      const client = yield* Till.client
-      for (let i = 0; i < 2; i++) yield* client.Emit({ events: [] })
-      assert.lengthOf(lines.filter((line) => /timer with the command Pay.*idempotency key/.test(line)), count)
-    }).pipe(
+describe("a command that sets a timer whose procedure has a key", () => {
+  const emitting = (till: typeof harmless) =>
+    Effect.flatMap(Till.client, (client) => client.Emit({ events: [] })).pipe(
       Effect.provide(Machine.serve([till], (machines) => TestCluster.layer({ machines, size: 1 }))),
-      Effect.provideService(Logger.CurrentLoggers, new Set([Logger.make(({ message }) => lines.push(String(message)))]))
+      Effect.provide(Logger.layer([]))
     )
-  })
 
-  it.effect("gets one in a simulation too", () =>
+  it.effect("fails as not applied, unlike one whose timer has no key", () =>
+    Effect.gen(function*() {
+      assert.match((yield* Effect.flip(emitting(bypassing))).message, /^not applied.*timer with the command Pay.*key/)
+      yield* emitting(harmless)
+    }))
+
+  it.effect("fails a simulation", () =>
     Effect.gen(function*() {
       const workload = { command: () => ({ _tag: "Emit", events: [] } as const) }
       const short = { seeds: 1, size: 1, faultyMs: 200, commands: 0, kinds: [], operator: false }
-      const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
-      yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
-      yield* Simulation.check(bypassing, workload, short)
-      assert.match(warn.mock.calls.join(), /timer with the command Pay.*idempotency key/)
+      const { message } = yield* Effect.flip(Simulation.check(bypassing, workload, short))
+      assert.match(message, /timer with the command Pay.*idempotency key/)
     }))
 })

@@ -145,11 +145,9 @@ it("a snapshot has the released bytes for timers at any time", () => {
   assert.deepStrictEqual([...timers.capture()][1], StateMachine.codec(released).encode(all))
 })
 
-it.effect.each([false, true])("a program without usesTime warns truly of old timers (events: %s)", (hasEvents) => {
-  const lines: Array<unknown> = []
-  const logger = Logger.layer([Logger.make(({ message }) => lines.push(message))])
+it.effect("waiting timers fire in a program that has dropped usesTime", () => {
   const schemas = { command: Schema.Int, result: Schema.Int, query: Schema.Void, answer: Schema.Int, state: Schema.Int }
-  const common = { ...schemas, ...(hasEvents && { event: Schema.Int }), initial: 0, respond: (state: number) => state }
+  const common = { ...schemas, initial: 0, respond: (state: number) => state }
   const timed = StateMachine.make({
     ...common,
     usesTime: true,
@@ -162,8 +160,7 @@ it.effect.each([false, true])("a program without usesTime warns truly of old tim
     yield* cluster.client.takeSnapshots
     yield* cluster.crash("n1")
     yield* cluster.restartWith("n1", { stateMachine: untimed.layer })
-    assert.include(lines.join(), `has waiting timers, which ${hasEvents ? "still" : "never"} fire`)
     yield* TestClock.adjust(61_000)
-    assert.strictEqual(yield* untimed.on(cluster.client).read(undefined), hasEvents ? 1 : 0)
-  }).pipe(Effect.provide(Layer.provideMerge(TestCluster.layer({ size: 1, stateMachine: timed.layer }), logger)))
+    assert.strictEqual(yield* untimed.on(cluster.client).read(undefined), 1)
+  }).pipe(Effect.provide(TestCluster.layer({ size: 1, stateMachine: timed.layer })))
 })

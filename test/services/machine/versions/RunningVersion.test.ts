@@ -168,8 +168,7 @@ it.effect.each([
   { problem: "no such account", machine: upgraded({ command: spoiling }) },
   { problem: "must not be async", machine: upgraded({ state: () => Promise.reject(new Error("late")) }) },
   { problem: "does not fit version 2", machine: upgraded({ state: () => ({ total2: 0.5 }) }) },
-  { problem: "has no function command", machine: upgraded({ command: undefined }) },
-  { problem: "needs usesTime", machine: upgraded({}, { usesTime: false }) }
+  { problem: "has no function command", machine: upgraded({ command: undefined }) }
 ])("a failed conversion changes nothing: $problem", ({ machine, problem }) =>
   Effect.gen(function*() {
     const { apply, snapshot, versions } = yield* built(machine)

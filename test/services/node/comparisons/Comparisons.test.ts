@@ -40,7 +40,8 @@ describe.each([
       yield* Letters.on(cluster.client, name).propose({ [leader]: "x" })
       const node = cluster.node(leader)
       assert.strictEqual((yield* node.status).titanLevel, name === undefined ? levelMax : undefined)
-      const index = (yield* node.status).lastLogIndex
+      // The sum of the command's results follows it in the log.
+      const index = (yield* node.status).lastLogIndex + 1
       yield* Effect.sleep(6000)
       assert.deepStrictEqual(yield* alarms(cluster), [`${leader} diverged: ${machine}`])
       assert.include(firstFailure(ready(yield* node.status)), `at index ${index}; to repair it`)
