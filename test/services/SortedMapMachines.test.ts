@@ -295,10 +295,10 @@ describe("a state with a SortedMap", () => {
 
 describe("the audit", () => {
   const Days = SortedMap.schema(Schema.Date, Schema.mutable(Schema.Array(Schema.Int)))
-  it.effect.each<[string, (day: Date, items: Array<number>) => unknown]>([
-    ["key", (day) => day.setTime(5)],
-    ["value", (_, items) => items.push(1)]
-  ])("finds a handler that modifies a %s", ([, modify]) => {
+  it.effect.each<[string, (day: Date, items: Array<number>) => unknown, string]>([
+    ["key", (day) => day.setTime(5), "apply modified its state argument"],
+    ["value", (_, items) => items.push(1), "must not change the state in place"]
+  ])("finds a handler that modifies a %s", ([, modify, problem]) => {
     const machine = StateMachine.make({
       command: Schema.Void,
       result: Schema.Void,

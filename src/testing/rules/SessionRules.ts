@@ -12,7 +12,14 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader } from "../../domain/NodeState.ts"
 import { answersMax, type Saved, type SavedSession } from "../../domain/Session.ts"
 import * as Envelope from "../../services/machine/encoding/Envelope.ts"
-import { isTooNew, keyKnown, keyReused, refusedBySchema, unreadable } from "../../services/machine/encoding/Reply.ts"
+import {
+  isTooNew,
+  keyKnown,
+  keyReused,
+  refusedBySchema,
+  repeatedIn,
+  unreadable
+} from "../../services/machine/encoding/Reply.ts"
 import type { Inspection } from "../../services/machine/interface/Extensions.ts"
 import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"
@@ -231,7 +238,10 @@ export class SessionRules {
   }
 
   #isResult(index: LogIndex | undefined, result: Uint8Array): boolean {
-    return this.#results.get(index ?? 0)?.some(({ reply }) => sameBytes(reply, result)) === true
+    // A client without an idempotency key gets a stored reply without its mark (`KeyMatching.ts`).
+    const isSame = (reply: Uint8Array): boolean =>
+      sameBytes(reply, result) || sameBytes(repeatedIn(reply)?.reply ?? reply, result)
+    return this.#results.get(index ?? 0)?.some(({ reply }) => isSame(reply)) === true
   }
 
   /**

@@ -58,9 +58,6 @@ const mistakes: ReadonlyArray<readonly [line: string, cause: string, detail?: st
   [`plain({ ...ok, Close: (state) => ({ state }) })`, "a handler must return Result.succeed or Result.fail"]
 ]
 
-const readsTime =
-  `plain({ ...ok, Close: (state, _, { timeMs }) => Result.succeed({ state: { ...state, price: timeMs } }) })`
-
 const otherMistakes = [
   `plain({ Close: keep, Count: ok.Count })`,
   `plain({ ...ok, Extra: keep })`,
@@ -69,6 +66,7 @@ const otherMistakes = [
 
 /** These would be refused if the overload that explains mistakes were the only one. */
 const correct = [
+  `plain({ ...ok, Close: (state, _, { timeMs }) => Result.succeed({ state: { ...state, price: timeMs } }) })`,
   `plain({ ...ok, Bid: same((state, { id }) => Result.succeed({ state, result: { price: id.length, status: "open" } })) })`,
   `plain({ ...ok, Close(state, payload, at) { this.Bid(state, payload, at); return keep(state) } })`,
   `const piped: ReturnType<typeof plain> = pipe(ok, plain)`,
@@ -77,7 +75,7 @@ const correct = [
   `const generic = <S,>(state: Schema.Codec<S, unknown>, initial: S) => Lots.implement({ state, initial })({ Close: keep, Bid: (state) => Result.succeed({ state, result }), Count: () => Result.succeed(1) })`
 ]
 
-const lines = [...prelude, ...mistakes.map(([line]) => line), readsTime, ...otherMistakes, ...correct]
+const lines = [...prelude, ...mistakes.map(([line]) => line), ...otherMistakes, ...correct]
 
 let messages: ReadonlyArray<string>
 

@@ -13,7 +13,7 @@ const warningsOf = Effect.fn(function*<S, C>(machine: TestedMachine<S, C | numbe
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
   yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
   const requests = { command: () => 3, query: () => undefined }
-  yield* Simulation.check(machine, requests, { seeds: 1, size: 1, faultyMs: 100 })
+  yield* Simulation.check(machine, requests, { seeds: 1, size: 1, faultyMs: 100, commands: 0 })
   return warn.mock.calls.map(([text]) => String(text))
 }, Effect.scoped)
 
@@ -110,7 +110,12 @@ describe("a primaryKey", () => {
       yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
       const machine = release({ commands: [keyed("Pay", { items: schema }, keyOf as never)] })
       const command = () => ({ _tag: "Pay", order: "a", cents: 1, items })
-      yield* Simulation.check(machine, items === undefined ? {} : { command }, { seeds: 1, size: 1, faultyMs: 100 })
+      yield* Simulation.check(machine, items === undefined ? {} : { command }, {
+        seeds: 1,
+        size: 1,
+        faultyMs: 100,
+        commands: 0
+      })
       return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
     },
     Effect.scoped
@@ -155,7 +160,13 @@ describe("older clients without an idempotency key", () => {
       const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {})
       yield* Effect.addFinalizer(() => Effect.sync(() => warn.mockRestore()))
       const command = () => ({ _tag: "Tip", order: "a", cents: 1 })
-      const options = { seeds: 1, size: 1, faultyMs: 100, ...previous && { previous: { machine: previous, command } } }
+      const options = {
+        seeds: 1,
+        size: 1,
+        faultyMs: 100,
+        commands: 0,
+        ...previous && { previous: { machine: previous, command } }
+      }
       yield* Simulation.check(machine, { command }, { ...options, allowMissingKeys })
       return warn.mock.calls.map(([text]) => String(text)).filter((text) => !text.includes("has not tested"))
     },

@@ -7,7 +7,6 @@ import { randomBytes, randomUUID } from "node:crypto"
 import { vi } from "vitest"
 import { guarding, watching } from "../../../../src/services/machine/guards/HandlerGlobals.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
-import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { inCluster } from "../../node/comparedCluster.ts"
 
@@ -98,8 +97,7 @@ describe("in a cluster", () => {
   it.effect.each(["typed", "plain"])(
     "a %s machine has the time and timers, and no random values",
     (name) =>
-      inCluster({ machines: { typed, plain: PlainMachine.make(plain) } }, function*() {
-        const client = yield* RaftClient as Effect.Effect<RaftClient["Service"]>
+      inCluster({ machines: { typed, plain: PlainMachine.make(plain) } }, function*({ client }) {
         const machine = name === "typed" ? typed.on(client, name) : PlainMachine.on(client, name, plain) as never
         assert.include((yield* Effect.flip(machine.propose("random"))).message, "must not call crypto.randomUUID")
         assert.strictEqual(yield* machine.propose("later"), 0)

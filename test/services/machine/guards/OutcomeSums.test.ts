@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
-import { RaftClient } from "../../../../src/services/RaftClient.ts"
+import type { TestCluster } from "../../../../src/testing/TestCluster.ts"
 import { copyOf, sourceIn } from "../../../fixtures/replay.ts"
 import { open, restored } from "../../../layers/recordedCluster.ts"
 import { quietly } from "../../../layers/storageDirectory.ts"
@@ -12,10 +12,8 @@ import { calling, ledgerWith, type Live, withFee } from "./ledgers.ts"
 const taxed = (cents: number) => cents * 2
 const healthy = ledgerWith(calling())
 
-const deposit = Effect.flatMap(
-  RaftClient as Effect.Effect<RaftClient["Service"]>,
-  (raft) => healthy.on(raft).propose({ _tag: "Deposit", cents: 100 })
-)
+const deposit = ({ client }: Pick<TestCluster["Service"], "client">) =>
+  healthy.on(client).propose({ _tag: "Deposit", cents: 100 })
 
 describe("a server that computes another event from the same state", () => {
   const stateMachine = byNode((id) => (id === "n2" ? ledgerWith(calling(undefined, taxed)) : healthy).layer)
@@ -25,7 +23,7 @@ describe("a server that computes another event from the same state", () => {
     (to) =>
       inCluster({ stateMachine }, function*(cluster, { leader }) {
         if (leader !== to) yield* cluster.node(leader).transferLeadership(to)
-        yield* deposit
+        yield* deposit(cluster)
         yield* Effect.sleep(4000)
         assert.deepStrictEqual(yield* alarms(cluster), ["n2 diverged: state machine"])
       })()
@@ -36,10 +34,10 @@ it.effect(
   "healthy servers agree through a restart, and an idle machine writes nothing",
   inCluster({ stateMachine: healthy.layer }, function*(cluster, { odd }) {
     const lastIndex = Effect.map(cluster.statuses, (all) => Math.max(...all.map(({ lastLogIndex }) => lastLogIndex)))
-    yield* deposit
+    yield* deposit(cluster)
     yield* cluster.node(odd).takeSnapshot
     yield* Effect.andThen(cluster.crash(odd), cluster.restart(odd))
-    yield* Effect.andThen(deposit, Effect.sleep(4000))
+    yield* Effect.andThen(deposit(cluster), Effect.sleep(4000))
     yield* assertAgreed(cluster)
     const before = yield* lastIndex
     yield* Effect.sleep(20_000)

@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
 import * as Result from "effect/Result"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as Simulation from "../../../../src/testing/Simulation.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
 import { counting, handlers, type procedures, Till } from "../../procedures/till.ts"
 
 /** `Emit` sets a timer with this command. */
@@ -21,7 +21,7 @@ describe("a command that sets a timer whose procedure has a key", () => {
   const emitting = (till: typeof harmless) =>
     Effect.flatMap(Till.client, (client) => client.Emit({ events: [] })).pipe(
       Effect.provide(Machine.serve([till], (machines) => TestCluster.layer({ machines, size: 1 }))),
-      Effect.provide(Logger.layer([]))
+      quietly
     )
 
   it.effect("fails as not applied, unlike one whose timer has no key", () =>

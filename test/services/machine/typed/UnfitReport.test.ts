@@ -46,7 +46,7 @@ describe("a state that its schema refuses", () => {
     "makes the leader unready once the log is full, if no snapshot can hold it",
     inCluster(options, function*(cluster, { leader }) {
       const node = cluster.node(leader)
-      for (let i = 0; i < 15; i++) yield* Fees.on(node).propose(-1)
+      for (let i = 0; i < 8; i++) yield* Fees.on(node).propose(-1)
       yield* compared
       const problem = `Error: no snapshot can hold a function; the value is at ["cents"]`
       assert.deepStrictEqual((yield* node.status).unfitStates, [{ problem, isStorable: false }])

@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Path from "node:path"
+import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import * as SchemaNotes from "../../../../src/services/machine/encoding/SchemaNotes.ts"
 import * as TimeEntries from "../../../../src/services/machine/encoding/TimeEntries.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
@@ -33,6 +34,7 @@ const fold = (log: ReadonlyMap<number, Uint8Array>) => {
     events.push(total)
   }
   for (const [, bytes] of [...log].toSorted(([a], [b]) => a - b)) {
+    if (HandlerEntries.isMarked(bytes)) continue
     const timeMs = TimeEntries.decode(bytes)
     const entry = VersionEntries.decode(bytes)
     if (timeMs !== undefined) {

@@ -31,6 +31,9 @@ const MiB = 1 << 20
 const heapBytes = 64 * MiB
 const firstStep = 28
 
+/** The leader logs its time before a batch of commands. */
+const timeEntries = 1
+
 const setup = Effect.fnUntraced(function*(options: object = {}) {
   const heap = new FakeHeap(heapBytes)
   heap.usedShare = 0
@@ -62,7 +65,7 @@ const setup = Effect.fnUntraced(function*(options: object = {}) {
     const before = yield* lastIndex
     const fibers = yield* burst(count, bytes)
     yield* TestClock.adjust(0)
-    const step = (yield* lastIndex) - before
+    const step = (yield* lastIndex) - before - timeEntries
     return { step, exits: yield* whileTimePasses(Fiber.awaitAll(fibers)) }
   })
   return { add, burst, cluster, firstStepOf, heap, lastIndex, leader, node }
@@ -140,7 +143,7 @@ it.effect("the store's commands pass a held burst", () =>
     const put = KeyValueProtocol.wire.on(node).propose({ _tag: "Put", key: "a", value: new Uint8Array(1) })
     yield* Effect.forkChild(put, { startImmediately: true })
     yield* TestClock.adjust(0)
-    assert.strictEqual((yield* lastIndex) - before, firstStep + 1)
+    assert.strictEqual((yield* lastIndex) - before, timeEntries + firstStep + 1)
   }))
 
 it.effect("a held command whose caller gives up is not applied", () =>
@@ -203,7 +206,7 @@ it.effect("a batch that exceeds the limit keeps its order and its bytes", () =>
     })
     command.fill(0)
     yield* TestClock.adjust(0)
-    assert.strictEqual((yield* lastIndex) - before, firstStep)
+    assert.strictEqual((yield* lastIndex) - before, timeEntries + firstStep)
     const answers = yield* Effect.all(yield* whileTimePasses(Fiber.join(batch)))
     const counts = answers.map((answer) => Number(/\d+$/.exec(new TextDecoder().decode(answer))?.[0]))
     assert.deepStrictEqual(counts, Arr.range(3, 52))

@@ -142,6 +142,9 @@ describe.each([{ name: undefined }, { name: "sum" }])(
         assert.strictEqual(yield* addFirst(cluster), 2)
         let calls = 0
         yield* deploy(cluster, upgraded(() => ({ total: calls++ })))
+        // A leader doesn't notice a restart that takes no time.
+        yield* Effect.andThen(cluster.crash("n3"), TestClock.adjust("2 seconds"))
+        yield* Effect.andThen(whileTimePasses(cluster.restart("n3")), TestClock.adjust("2 seconds"))
         assert.include((yield* versionsOf(cluster))?.failure, "pure")
         yield* deploy(cluster, First)
         yield* deploy(cluster, Second)
