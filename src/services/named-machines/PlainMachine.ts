@@ -27,7 +27,7 @@ import * as PlainContext from "./PlainContext.ts"
  *
  * `apply` changes `state` and returns the result for the caller. It runs on every server and must
  * do the same everywhere. So it uses only its arguments, and no `await`. `Date` tells the
- * leader's time there, and random functions and `fetch` throw. Its third argument, a
+ * leader's time there, and random functions and `fetch` fail the command. Its third argument, a
  * {@link CommandContext}, has the time, timers and events. If `apply` throws, the command fails and
  * changes nothing.
  *

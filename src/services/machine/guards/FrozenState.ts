@@ -131,6 +131,8 @@ export class Freezer {
     if (next instanceof Map) forNew([...next.keys()], [...before.keys()], this.#visit)
     forNew([...next.values()], [...before.values()], this.#visit)
     if (!Object.hasOwn(next, "clear") && Object.isExtensible(next)) Object.defineProperties(next, readOnly)
+    // Immer hides the same methods unless the object is frozen, and would fail on a restored state.
+    Object.freeze(next)
   }
 
   #freezeOne(next: object, old: unknown): void {
@@ -171,8 +173,7 @@ export class Freezer {
       const old = this.#waiting.pop()
       const value = this.#waiting.pop() as object
       // Remember only the objects that may have been met before, so that a restore needs no large set.
-      const mayRepeat = ++this.#count > unrememberedMax &&
-        (Object.isFrozen(value) || value instanceof Map || value instanceof Set)
+      const mayRepeat = ++this.#count > unrememberedMax && Object.isFrozen(value)
       if (mayRepeat && (this.#seen ??= new Set()).size === this.#seen.add(value).size) continue
       this.#freezeOne(value, old)
     }

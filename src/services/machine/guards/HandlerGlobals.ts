@@ -2,19 +2,21 @@
 /**
  * Makes the clocks, the random functions and `fetch` behave alike on all servers while a command's
  * handler runs. `Date` and `Temporal.Now` tell the leader's time, stopwatches stand still, and the
- * others throw, which fails the command. Outside of handlers, each function works as before.
+ * others fail the command. Outside of handlers, each function works as before.
  *
- * Clocks don't throw, because servers would then differ if only one of them had a logger that reads
- * the clock. Random values are not drawn from a seed, because people use them as secrets.
+ * Clocks fail nothing, because servers would then differ if only one of them had a logger that
+ * reads the clock. Random values are not drawn from a seed, because people use them as secrets.
+ *
+ * `fetch`, `Math.random` and `randomUUID` fail the command only when the handler has returned. In
+ * an async helper, an exception would become an unhandled rejection, which stops every server. The
+ * other functions throw at once, because a library such as `nanoid` would fill a pool with them,
+ * and then serve later commands unnoticed.
  */
 
 type Method = (this: unknown, ...given: Array<unknown>) => unknown
 
-/**
- * `Watching` only notes forbidden calls. `Warming` is a handler's first run, which refuses all of
- * them but `Math.random`.
- */
-type Mode = "Off" | "Watching" | "Warming" | "Strict"
+/** `Watching` only notes forbidden calls. */
+type Mode = "Off" | "Watching" | "Guarding"
 
 let mode: Mode = "Off"
 let timeMs = 0
@@ -28,13 +30,15 @@ export const refusalOf = (name: string): string =>
       : "let the caller put random values into the command"
   }`
 
+const refusedLater: ReadonlySet<string> = new Set(["fetch", "Math.random", "crypto.randomUUID"])
+
 const check = (name: string): void => {
   if (mode === "Off") return
-  if (mode !== "Watching" && (mode === "Strict" || name !== "Math.random")) throw new TypeError(refusalOf(name))
+  if (mode === "Guarding" && !refusedLater.has(name)) throw new TypeError(refusalOf(name))
   called = name
 }
 
-const hasLeaderTime = (): boolean => mode === "Warming" || mode === "Strict"
+const hasLeaderTime = (): boolean => mode === "Guarding"
 
 const current = () => ({
   Date,
@@ -65,7 +69,7 @@ const random = (): number => {
 
 const request: typeof fetch = (...given) => {
   check("fetch")
-  return outer.fetch(...given)
+  return mode === "Guarding" ? new Promise(() => {}) : outer.fetch(...given)
 }
 
 const stopwatch = (): number => hasLeaderTime() ? 0 : outer.now.call(performance)
@@ -126,13 +130,16 @@ const wrapOthers = (): void => {
     }
   }
   wrappedUuid = crypto.randomUUID
-  // This updates `import { randomUUID } from "node:crypto"` in the modules that are loaded already.
-  process.getBuiltinModule("node:module").syncBuiltinESMExports()
   if (typeof Temporal === "undefined") return
   for (const [name, tell] of Object.entries(temporalNow)) {
     wrap(Temporal.Now, name, (given) => hasLeaderTime() ? tell(given) : undefined)
   }
 }
+
+// Update `import { randomUUID } from "node:crypto"` now. This copies the exports of all of Node's
+// modules, so a later call would make a test's fake timers and mocks permanent.
+wrapOthers()
+process.getBuiltinModule("node:module").syncBuiltinESMExports()
 
 let isReplaced = false
 
@@ -155,26 +162,27 @@ export const withGlobals = <A>(work: () => A): A => {
 }
 
 /**
- * Runs a handler with the guards. `run` is called a second time if the first run has used
- * `Math.random`. Effect draws a random hash when it first compares instances of a class, so a pure
- * handler calls that function on a restarted server, and not on the others.
+ * Runs a handler with the guards. After a call of one of `refusedLater`, a second run decides,
+ * because a pure handler can cause such a call on only one server. Effect draws a random hash when
+ * it first compares instances of a class, and a logger may send its lines when its buffer is full.
  */
 export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): A => {
   // A handler may call the reducer of another machine.
   if (mode !== "Off") return run(false)
   if (!isReplaced) return withGlobals(() => guarding(leaderMs, run))
-  mode = "Warming"
-  called = undefined
+  mode = "Guarding"
   timeMs = leaderMs
   try {
-    try {
-      const outcome = run(false)
-      if (called === undefined) return outcome
-    } catch (cause) {
-      if (called === undefined) throw cause
+    for (let isRepeated = false;; isRepeated = true) {
+      called = undefined
+      try {
+        const outcome = run(isRepeated)
+        if (called === undefined) return outcome
+      } catch (cause) {
+        if (called === undefined) throw cause
+      }
+      if (isRepeated) throw new TypeError(refusalOf(called))
     }
-    mode = "Strict"
-    return run(true)
   } finally {
     mode = "Off"
   }

@@ -33,6 +33,9 @@ describe("freezing", () => {
     assert.isFrozen(leaf)
   })
 
+  it("marks a Map and a Set as frozen, so that Immer doesn't try to hide their methods again", () =>
+    frozen([new Map(), new Set()]).forEach((one) => assert.isFrozen(one)))
+
   it("leaves the caches of other classes alone, and ends in a cycle", () => {
     const foreign = new (class {
       cache = {}

@@ -3,7 +3,8 @@ import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
-import { randomBytes, randomUUID } from "node:crypto"
+import { randomBytes, randomInt } from "node:crypto"
+import { hostname } from "node:os"
 import { vi } from "vitest"
 import { guarding, watching } from "../../../../src/services/machine/guards/HandlerGlobals.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
@@ -27,12 +28,28 @@ describe("inside a handler", () => {
   it.each<[string, () => unknown]>([
     ["Math.random", () => Math.random()],
     ["crypto.randomUUID", () => crypto.randomUUID()],
-    ["crypto.randomUUID", () => randomUUID()],
+    ["crypto.randomInt", () => randomInt(9)],
     ["crypto.randomBytes", () => randomBytes(4)],
     ["crypto.getRandomValues", () => crypto.getRandomValues(new Uint8Array(4))],
     ["fetch", () => fetch("data:,")],
     ["a time zone", () => Temporal.Now.plainDateISO()]
-  ])("a call that needs %s throws", (name, call) => assert.throws(() => guarding(leaderMs, call), TypeError, name))
+  ])("a call that needs %s is refused", (name, call) => assert.throws(() => guarding(leaderMs, call), TypeError, name))
+
+  it.each([() => fetch("data:,"), () => crypto.randomUUID(), () => Math.random()])(
+    "a forbidden call in an async helper fails the command, and rejects no promise",
+    async (call) => {
+      const started: Array<Promise<unknown>> = []
+      const helper = async () => call()
+      assert.throws(() => guarding(leaderMs, () => started.push(helper())), "must not call")
+      await Promise.race([...started, Promise.resolve()])
+    }
+  )
+
+  it("a library can't fill a pool of random bytes for later commands", () => {
+    let pool: Uint8Array | undefined
+    assert.throws(() => guarding(leaderMs, () => pool ??= randomBytes(8)), "must not call")
+    assert.isUndefined(pool)
+  })
 
   it("Effect may draw the hash of a class for the first time", () => {
     class Seat extends Schema.Class<Seat>("Seat")({ n: Schema.Int }) {
@@ -53,7 +70,7 @@ it("code outside of handlers keeps its own functions, also with fake timers", ()
   const before = globals()
   assert.throws(() => guarding(leaderMs, () => Math.random()))
   assert.sameOrderedMembers(globals(), before)
-  assert.notStrictEqual(randomUUID(), crypto.randomUUID())
+  assert.notDeepEqual(randomBytes(16), randomBytes(16))
   vi.useFakeTimers({ now: 7 })
   try {
     assert.deepStrictEqual([guarding(leaderMs, () => Date.now()), Date.now()], [leaderMs, 7])
@@ -62,9 +79,17 @@ it("code outside of handlers keeps its own functions, also with fake timers", ()
   }
 })
 
+it("a test's mock of a module of Node doesn't outlast the test", () => {
+  // A replaced `randomUUID` makes the guards wrap their functions again.
+  const mocks = [vi.spyOn(process.getBuiltinModule("node:os"), "hostname"), vi.spyOn(crypto, "randomUUID")]
+  guarding(leaderMs, () => 0)
+  for (const mock of mocks) mock.mockRestore()
+  assert.isFalse(vi.isMockFunction(hostname))
+})
+
 it("below the feature level of the guards, a forbidden call works, and is reported", () => {
   const called: Array<string> = []
-  assert.lengthOf(watching(() => randomUUID(), (name) => called.push(name)), 36)
+  assert.lengthOf(watching(() => crypto.randomUUID(), (name) => called.push(name)), 36)
   assert.deepStrictEqual(called, ["crypto.randomUUID"])
 })
 
