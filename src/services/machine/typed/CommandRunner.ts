@@ -20,6 +20,7 @@ import { isFramed } from "../encoding/ValueCodec.ts"
 import { Freezer } from "../guards/FrozenState.ts"
 import * as HandlerGlobals from "../guards/HandlerGlobals.ts"
 import type { HandlerRecord } from "../guards/HandlerRecord.ts"
+import type { OutcomeForm } from "../guards/OutcomeForms.ts"
 import type { OutcomeSums } from "../guards/OutcomeSums.ts"
 import type { Change } from "../interface/Extensions.ts"
 import type { Committed } from "../interface/Requests.ts"
@@ -29,7 +30,7 @@ import type { KeyTable } from "../keys/KeyTable.ts"
 import * as RangeChecks from "../sorted/RangeChecks.ts"
 import { tally } from "../sorted/SortedTree.ts"
 import { type Rules, rulesAt } from "../state/LevelRules.ts"
-import { type Observer, unorderedJson } from "../state/StateContent.ts"
+import type { Observer } from "../state/StateContent.ts"
 import type { TreeSize } from "../state/Tree.ts"
 import type { Consumers } from "../subscriptions/Consumers.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
@@ -95,6 +96,7 @@ interface Parts<S, C, R> extends Shared, Pick<Reducer<S, C, R, never, never>, "i
   /** The values of such a machine are JSON, and its handlers get a draft instead of the state. */
   readonly isPlainObject: boolean
   readonly outcomeLayout: string
+  readonly outcomeForms: Readonly<Record<"result" | "event", OutcomeForm>>
 }
 
 export class CommandRunner<S, C, R> {
@@ -248,11 +250,10 @@ export class CommandRunner<S, C, R> {
     return { ...next, timers: undefined }
   }
 
-  #sumUp({ result }: Applied<S, C, R>, reply: Uint8Array, events: Run["events"] = []): void {
-    const { isPlainObject, outcomes, sortedEvent } = this.#parts
-    // JSON keeps the order of fields, which a harmless edit may change.
-    outcomes.add(isPlainObject && typeof result === "object" ? unorderedJson(result) : reply)
-    for (const event of events) outcomes.add(isPlainObject ? sortedEvent(event) : event)
+  #sumUp(next: Applied<S, C, R>, reply: Uint8Array, events: Run["events"] = []): void {
+    const { outcomeForms, outcomes } = this.#parts
+    outcomes.add(outcomeForms.result(next.result, reply))
+    for (const [i, event] of events.entries()) outcomes.add(outcomeForms.event(next.events?.[i], event))
   }
 
   /** Runs the command of the timer `fired`, if given, and otherwise the entry's own command. */

@@ -52,7 +52,8 @@ const sampleOf = (given: SchemaAST.AST, path: string, depth: number): unknown =>
   }
 }
 
-const tagIn = (ast: SchemaAST.AST): unknown => {
+/** Returns the literal in the field `_tag` of a struct, if it has one. */
+export const tagIn = (ast: SchemaAST.AST): unknown => {
   const type = ast._tag === "Objects" ? ast.propertySignatures.find(({ name }) => name === "_tag")?.type : undefined
   return type?._tag === "Literal" ? type.literal : undefined
 }

@@ -1,6 +1,6 @@
 /** Assembles the parts that a server needs to run one version of a `StateMachine.make` machine. */
 import * as Effect from "effect/Effect"
-import type * as Schema from "effect/Schema"
+import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as ImpureSchemas from "../audit/ImpureSchemas.ts"
 import { digest, KnownOutcomes } from "../audit/KnownOutcomes.ts"
@@ -10,6 +10,7 @@ import { outputCheckOf } from "../encoding/DeepValues.ts"
 import * as ReducerContent from "../encoding/ReducerContent.ts"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { ordered, sorted, unordered } from "../encoding/StateEncoding.ts"
+import * as OutcomeForms from "../guards/OutcomeForms.ts"
 import type { OutcomeSums } from "../guards/OutcomeSums.ts"
 import type { Admission, Format, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
@@ -231,6 +232,21 @@ const outcomeLayoutOf = ({ schemas: { event, result, state } }: Definition): str
   return isUnstable ? "" : digest(new TextEncoder().encode(JSON.stringify(parts.map(describe)))).slice(0, 8)
 }
 
+const outcomeFormsOf = (
+  { event, result, state }: Definition["schemas"],
+  lenient: Lenient,
+  sortedEvent: (bytes: Uint8Array) => Uint8Array
+): Record<"result" | "event", OutcomeForms.OutcomeForm> =>
+  isJsonText(state)
+    ? {
+      result: (value, reply) => typeof value === "object" ? unorderedJson(value) : reply,
+      event: (_, bytes) => sortedEvent(bytes)
+    }
+    : {
+      result: OutcomeForms.make(result, (reply) => lenient.result.decode(reply.subarray(1))),
+      event: OutcomeForms.make(event ?? Schema.Never, (bytes) => lenient.event?.decode(bytes))
+    }
+
 export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition
   const lenient = shared.trust.codecsOf(definition)
@@ -243,8 +259,9 @@ export const make = (definition: Definition, shared: Shared): Version => {
   })
   const sortedEvent = eventSorter(schemas, lenient)
   const parts = { codecs, lenient, usesTime, timers, version, keyedTags, checkDepth, sortedEvent }
+  const outcomeForms = outcomeFormsOf(schemas, lenient, sortedEvent)
   const forGuards = { isPlainObject: isJsonText(schemas.state), outcomeLayout: outcomeLayoutOf(definition) }
-  const held = new CommandRunner({ ...reducer, ...shared, ...parts, ...forGuards })
+  const held = new CommandRunner({ ...reducer, ...shared, ...parts, ...forGuards, outcomeForms })
   const unstableKey = UnstableKeys.find(schemas)
   const hashing = {
     ...hashingOf(definition, held, timers, shared.outcomes),

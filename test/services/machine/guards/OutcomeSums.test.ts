@@ -1,7 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
+import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { firstLevel } from "../../../../src/support/Features.ts"
 import type { TestCluster } from "../../../../src/testing/TestCluster.ts"
 import { copyOf, sourceIn } from "../../../fixtures/replay.ts"
 import { open, restored } from "../../../layers/recordedCluster.ts"
@@ -12,8 +15,7 @@ import { calling, ledgerWith, type Live, withFee } from "./ledgers.ts"
 const taxed = (cents: number) => cents * 2
 const healthy = ledgerWith(calling())
 
-const deposit = ({ client }: Pick<TestCluster["Service"], "client">) =>
-  healthy.on(client).propose({ _tag: "Deposit", cents: 100 })
+const deposit = ({ client }: Pick<TestCluster, "client">) => healthy.on(client).propose({ _tag: "Deposit", cents: 100 })
 
 describe("a server that computes another event from the same state", () => {
   const stateMachine = byNode((id) => (id === "n2" ? ledgerWith(calling(undefined, taxed)) : healthy).layer)
@@ -55,6 +57,51 @@ it.live("the replay of the archive in handlers-1 refuses a program that computes
     const { client } = yield* open(directory, () => healthy.layer)
     assert.include(yield* healthy.on(client).read({ _tag: "Balance" }), { value: 300 })
   }).pipe(quietly))
+
+describe.each(["result", "event"])("the sum of one %s", (kind) => {
+  const Outcome = Schema.Union([
+    Schema.TaggedStruct("Order", { note: Schema.optional(Schema.String) }),
+    Schema.TaggedStruct("Report", { json: Schema.Unknown })
+  ])
+  const sumOf = (outcome: typeof Outcome.Type) => {
+    const other = { _tag: "Order" } as const
+    const machine = StateMachine.make({
+      command: Schema.Int,
+      result: Outcome,
+      event: Outcome,
+      query: Schema.Void,
+      answer: Schema.Int,
+      state: Schema.Int,
+      initial: 0,
+      apply: (state) => ({
+        state,
+        result: kind === "result" ? outcome : other,
+        events: [kind === "event" ? outcome : other]
+      }),
+      respond: (state) => state
+    })
+    return Effect.gen(function*() {
+      const { apply, nodeHooks } = yield* StateMachine.StateMachine
+      nodeHooks?.onTitanLevel?.(firstLevel.guardedHandlers, 1)
+      yield* apply([{ index: 2, term: 1, command: StateMachine.codec(Schema.Int).encode(1) }])
+      return nodeHooks?.handlers?.outcomes.entry()
+    }).pipe(Effect.provide(machine.layer))
+  }
+
+  it.effect("is the same for an undefined field as for an absent one", () =>
+    Effect.gen(function*() {
+      const absent = yield* sumOf({ _tag: "Order" })
+      assert.deepStrictEqual(yield* sumOf({ _tag: "Order", note: undefined }), absent)
+      assert.notDeepEqual(yield* sumOf({ _tag: "Order", note: "" }), absent)
+    }))
+
+  it.effect("doesn't depend on the order of keys in JSON", () =>
+    Effect.gen(function*() {
+      const sorted = yield* sumOf({ _tag: "Report", json: { a: 1, b: 2 } })
+      assert.deepStrictEqual(yield* sumOf({ _tag: "Report", json: { b: 2, a: 1 } }), sorted)
+      assert.notDeepEqual(yield* sumOf({ _tag: "Report", json: { a: 2, b: 1 } }), sorted)
+    }))
+})
 
 describe("the sums of two servers", () => {
   const run = (sums: OutcomeSums, result: number, layout = "a") => {
