@@ -16,6 +16,7 @@ import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import { propertiesOf } from "../support/Properties.ts"
 import * as LocalNodes from "./client/LocalNodes.ts"
 import { layerPer } from "./composition/LayerPerService.ts"
+import { textOf } from "./machine/guards/HandlerMarks.ts"
 import * as HandlerRecord from "./machine/guards/HandlerRecord.ts"
 import * as KeyedCommands from "./machine/keys/KeyedCommands.ts"
 import * as Contracts from "./machine/typed/Contract.ts"
@@ -29,7 +30,6 @@ import * as Catalog from "./procedures/Catalog.ts"
 import * as Clients from "./procedures/Client.ts"
 import * as Consumers from "./procedures/Consumer.ts"
 import { marking } from "./procedures/HandlerCommands.ts"
-import { marksOf } from "./procedures/HandlerMarks.ts"
 import type { TakesHandlers } from "./procedures/HandlerMistakes.ts"
 import { type AnyOptions, type Handlers, type ImplementOptions, rulesOf } from "./procedures/Handlers.ts"
 import * as Keys from "./procedures/Keys.ts"
@@ -306,7 +306,7 @@ interface Implemented {
 
 const implemented = Symbol.for("titan/Implemented")
 
-const implement = (definition: Untyped, schemas: Schemas, given: Implemented) => {
+const implement = (definition: Untyped, schemas: Schemas, given: Implemented, callee: (handlers: never) => unknown) => {
   const { name, "~versions": { options: { commands, queries } } } = definition
   const { handlers, options } = given
   const rules = rulesOf([...commands.map(Procedures.plain), ...queries], options, handlers)
@@ -316,11 +316,14 @@ const implement = (definition: Untyped, schemas: Schemas, given: Implemented) =>
       `the machine ${name} has version ${definition.version}, so remove the option version of implement`
     )
   }
+  const ofCommands = Object.fromEntries(commands.map(({ _tag }) => [_tag, Reflect.get(handlers, _tag)]))
+  const forClients = { [clientVersion]: definition.version }
   const machine = StateMachine.make({
     ...schemas,
     ...rules,
     ...Catalog.asOption({ name, commands, queries, roles }),
-    ...{ [HandlerRecord.key]: marksOf(commands, handlers, sameHandlers), [clientVersion]: definition.version },
+    ...HandlerRecord.asOption(textOf(ofCommands, sameHandlers, callee)),
+    ...forClients,
     version
   })
   return { ...machine, definition, [implemented]: given }
@@ -362,7 +365,10 @@ const define = (shared: Shared): Untyped => {
         Effect.flatMap(client, (own) => Consumers.fork(own, { ...given, name: consumer, handler }))
       )
     },
-    implement: (given) => (handlers) => implement(definition, schemas, { options: given as never, handlers }) as never
+    implement: (given) =>
+      function withHandlers(handlers): never {
+        return implement(definition, schemas, { options: given as never, handlers }, withHandlers) as never
+      }
   }
   return definition
 }

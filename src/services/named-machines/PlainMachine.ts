@@ -8,6 +8,8 @@ import { firstLevel } from "../../support/Features.ts"
 import { propertiesOf } from "../../support/Properties.ts"
 import { wrapping } from "../machine/audit/KnownOutcomes.ts"
 import { withoutLimit } from "../machine/encoding/DeepValues.ts"
+import { textOf } from "../machine/guards/HandlerMarks.ts"
+import * as HandlerRecord from "../machine/guards/HandlerRecord.ts"
 import * as DeepJson from "../machine/json/DeepJson.ts"
 import { guard } from "../machine/json/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/json/JsonDraft.ts"
@@ -18,6 +20,7 @@ import { accessTo } from "../machine/typed/TypedAccess.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
 import { calling } from "../machine/versions/VersionConversion.ts"
 import * as StateMachine from "../StateMachine.ts"
+import { listed } from "../text/Wording.ts"
 import * as PlainContext from "./PlainContext.ts"
 
 /**
@@ -83,6 +86,8 @@ export interface PlainMachine<
   readonly initial: S
   /** The number of this version of the machine. Set it in version 2 and later. */
   readonly version?: number
+  /** The edits of `apply` that change no possible command. A refused start prints this list. */
+  readonly sameHandlers?: ReadonlyArray<string>
   /** Gives `apply` the time and timers even while servers of the previous release run. */
   readonly usesTime?: boolean
   /** Lets `apply` emit events. */
@@ -127,16 +132,17 @@ const contract = Contract.make(schemas)
 const ofFirstVersion = { on: accessTo([contract]) }
 const ofUnknownVersion = { on: accessTo([contract], true) }
 
+const optional = ["version", "sameHandlers", "usesTime", "usesEvents", "shrinks", "isFullFor"]
+
 /** Returns an error message if `given` is not a valid plain machine. */
 export const problem = (given: object): string | undefined => {
-  const { apply, initial, isFullFor, query, shrinks, usesEvents = false, usesTime = false, version, ...others }: {
-    readonly [name: string]: unknown
-  } = { ...given }
-  const [other] = Object.keys(others)
+  const all: { readonly [name: string]: unknown } = { ...given }
+  const { apply, initial, isFullFor, query, sameHandlers, shrinks, usesEvents = false, usesTime = false, version } = all
+  const other = Object.keys(all).find((name) => !["initial", "apply", "query", ...optional].includes(name))
   if (other !== undefined) {
-    return `has no option ${
-      JSON.stringify(other)
-    }; a machine has initial, apply and query, and may have version, usesTime, usesEvents, shrinks and isFullFor`
+    return `has no option ${JSON.stringify(other)}; a machine has initial, apply and query, and may have ${
+      listed(optional)
+    }`
   }
   if (typeof usesTime !== "boolean") return "usesTime must be true or false"
   if (typeof usesEvents !== "boolean") return "usesEvents must be true or false"
@@ -145,9 +151,10 @@ export const problem = (given: object): string | undefined => {
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
   try {
     JsonDraft.finish(initial, "initial")
+    textOf({}, sameHandlers)
     return TypedGrowth.problem({ isFullFor, shrinks }) ?? Contract.versionProblem(version)
   } catch (error) {
-    return String(error instanceof JsonDraft.NoJson ? error.message : error)
+    return String(error instanceof JsonDraft.NoJson || error instanceof TypeError ? error.message : error)
   }
 }
 
@@ -163,6 +170,7 @@ type JsonMachine = StateMachine.Machine<object, unknown, unknown, unknown, unkno
 const oneVersionOf = (given: PlainMachine, version: number | undefined, mode: Mode): JsonMachine =>
   StateMachine.make({
     ...schemas,
+    ...HandlerRecord.asOption(textOf({ apply: given.apply }, given.sameHandlers)),
     version,
     // Below the feature level `strictDrafts`, writing a state that still contains a draft (a proxy
     // from `JsonDraft.ts`) must fail, as in earlier releases. If it succeeded, a server that

@@ -123,13 +123,15 @@ export interface NodeParts extends MainLoops, Pick<SnapshotWork.SnapshotWork, "c
   readonly watchers: Set<Observers.Watcher>
 }
 
-type Earlier = Pick<NodeParts, "levels" | "memory" | "timelines" | "upgrades"> & Pick<Recovered, "schemas">
+type Earlier =
+  & Pick<NodeParts, "checksums" | "levels" | "memory" | "timelines" | "upgrades">
+  & Pick<Recovered, "schemas">
 
 /**
  * Builds the parts that supply the entries which a leader writes without a client, such as the
  * time. They are listed in the order in which their entries precede the commands of a batch.
  */
-const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrades }: Earlier) => {
+const sourcesOf = (base: MainLoops, { checksums, levels, memory, schemas, timelines, upgrades }: Earlier) => {
   const { machine, transport } = base
   const { hold } = levels
   const { isFrozen } = upgrades
@@ -158,7 +160,8 @@ const sourcesOf = (base: MainLoops, { levels, memory, schemas, timelines, upgrad
   })
   const checks = hosted.all.flatMap((one) => {
     const handlers = one.machine.nodeHooks?.handlers
-    return handlers === undefined ? [] : [new HandlerChecks({ hosted: one, handlers, levels, now: base.now, isFrozen })]
+    if (handlers === undefined) return []
+    return [new HandlerChecks({ hosted: one, handlers, checksums, levels, now: base.now, transport, isFrozen })]
   })
   const sources = [
     timelines,
@@ -208,7 +211,7 @@ export const make = Effect.fnUntraced(function*(
   const checksums = notes && new ChecksumKeeper({ ...forCopies, notes, canCopy }, replayed)
   const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory })
 
-  const { agings, clocks, sources } = sourcesOf(base, { levels, memory, schemas, timelines, upgrades })
+  const { agings, clocks, sources } = sourcesOf(base, { checksums, levels, memory, schemas, timelines, upgrades })
   const monitors = { leaderless, progress, diskMonitor }
   const copying = { snapshots, compactor, disk, memory, comparisons, checksums, upgrades }
   return {

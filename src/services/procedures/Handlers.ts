@@ -103,6 +103,8 @@ const callOf = (procedure: Procedure, handler: Handler | undefined): Call => {
   return (state, { _tag, ...payload }, at) => {
     const outcome = handle(state, payload, at)
     if (Result.isResult(outcome)) return Result.mapError(outcome, failed)
+    // The rejection of an async handler would otherwise stop every server.
+    Promise.resolve(outcome).catch(() => {})
     throw new TypeError(`the handler ${_tag} must return Result.succeed or Result.fail`)
   }
 }

@@ -3,7 +3,7 @@
  * `Machine`.
  */
 import { SettingsError } from "../../services/errors/RaftErrors.ts"
-import { definitionsOf } from "../../services/machine/typed/Definition.ts"
+import { clientVersion, definitionsOf } from "../../services/machine/typed/Definition.ts"
 import * as PlainMachine from "../../services/named-machines/PlainMachine.ts"
 import { type Machine, make } from "../../services/StateMachine.ts"
 
@@ -36,6 +36,7 @@ export const newestOf = <S, C, R, Q, A>(machine: Machine<S, C, R, Q, A>): Machin
   const newest = definitionsOf(machine)?.at(-1)
   if (newest === undefined || newest.version === 1) return machine
   const { reducer, schemas, usesTime } = newest
+  const options = { ...schemas, ...reducer, usesTime, version: 1, [clientVersion]: 1 }
   // The cast restores the type parameters, which a `Definition` doesn't keep.
-  return make({ ...schemas, ...reducer, usesTime, version: 1 } as never) as unknown as Machine<S, C, R, Q, A>
+  return make(options as never) as unknown as Machine<S, C, R, Q, A>
 }

@@ -16,7 +16,8 @@ import type { Client } from "./Clients.ts"
 /**
  * A request that must be answered. The run repeats it while it is not applied.
  *
- * @internal
+ * @category models
+ * @since 0.8.0
  */
 export type Step = (client: Client) => Effect.Effect<Outcome<unknown>, Violation>
 

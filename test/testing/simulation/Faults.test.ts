@@ -122,9 +122,9 @@ describe("a node fault", () => {
 
   it.effect("Crash keeps the first units of the data that the disk was writing", () =>
     Effect.gen(function*() {
-      for (const [keepUnits, kept] of [[0, 0], [2, 2], [1000, 3]] as const) {
+      for (const [keepUnits, kept] of [[0, 0], [2, 2], [1000, 4]] as const) {
         const on = yield* stage({ size: 1 })
-        // The first command comes with the declaration of its schema.
+        // The first command comes with the declaration of its schema, and each batch with the time.
         yield* TestCluster.whileTimePasses(onNode(on.cluster, "first"))
         const disk = diskOf(on, "n1")
         const before = disk.durable().entries.length
@@ -248,7 +248,8 @@ describe("a disk fault", () => {
       yield* TestClock.adjust(490)
       assert.strictEqual(stored(), before)
       yield* TestClock.adjust(100)
-      assert.strictEqual(stored(), before + 1)
+      // The leader logs its time before the command.
+      assert.strictEqual(stored(), before + 2)
     }))
 
   it.effect("FailedSync stops the node at its next write, and the node is restarted", () =>

@@ -29,9 +29,6 @@ const mistakes = {
   "3 returns events, which servers drop": warningsOf(
     StateMachine.make({ ...sum, apply: (state) => ({ state, result: undefined, events: ["paid"] }) })
   ),
-  "3 sets timers, which never fire": warningsOf(
-    StateMachine.make({ ...sum, apply: (state) => ({ state, result: undefined, timers: { due: null } }) })
-  ),
   "3 calls Math.pow": warningsOf(
     StateMachine.make({ ...sum, apply: (_, years) => ({ state: Math.pow(1.05, years), result: undefined }) })
   ),

@@ -14,19 +14,24 @@ import { jsonBytes } from "./JsonBytes.ts"
 export const Sum = Schema.Struct({
   count: Schema.Int,
   value: Schema.Int,
-  /** A hash of the schemas that encoded them. A sum whose layout is empty can't be compared. */
-  layout: Schema.String
+  /** A hash of the schemas that encoded them. It is empty if those have changed meanwhile. */
+  layout: Schema.String,
+  /** A checksum of only those members of the schemas' unions that they used. */
+  members: Schema.Int
 })
 export type Sum = typeof Sum.Type
 
 const Entry = Schema.TaggedUnion({
   /** The hash of each handler's text, by its procedure (`HandlerRecord.ts`). */
   Marks: { version: Schema.Int, marks: Schema.Record(Schema.String, Schema.String) },
-  Sums: { period: Schema.Int, closed: Sum, open: Sum }
+  Sums: { period: Schema.Int, closed: Sum, open: Sum },
+  /** The leader's checksum of the state after the earlier entry `index` (`Checksums.ts`). */
+  State: { index: Schema.Int, engine: Schema.String, layout: Schema.String, value: Schema.String }
 })
 export type Entry = typeof Entry.Type
 export type Marks = typeof Entry.cases.Marks.Type
 export type Sums = typeof Entry.cases.Sums.Type
+export type State = typeof Entry.cases.State.Type
 
 const json = jsonBytes(Entry)
 

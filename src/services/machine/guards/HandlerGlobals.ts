@@ -15,6 +15,8 @@
 
 type Method = (this: unknown, ...given: Array<unknown>) => unknown
 
+type Callee = (...given: Array<never>) => unknown
+
 /** `Watching` only notes forbidden calls. */
 type Mode = "Off" | "Watching" | "Guarding"
 
@@ -22,6 +24,9 @@ let mode: Mode = "Off"
 let timeMs = 0
 /** The forbidden function that the running handler has called without being refused. */
 let called: string | undefined
+/** Its refusal, whose stack has the place of the call. Only a second run makes one. */
+let refusal: TypeError | undefined
+let isRepeated = false
 
 export const refusalOf = (name: string): string =>
   `a command's handler must not call ${name}, because every server runs it: ${
@@ -32,10 +37,18 @@ export const refusalOf = (name: string): string =>
 
 const refusedLater: ReadonlySet<string> = new Set(["fetch", "Math.random", "crypto.randomUUID"])
 
-const check = (name: string): void => {
+/** The stack of the error begins with the code that has called `callee`, which the log shows. */
+const errorOf = (name: string, callee: Callee): TypeError => {
+  const error = new TypeError(refusalOf(name))
+  Error.captureStackTrace(error, callee)
+  return error
+}
+
+const check = (name: string, callee: Callee): void => {
   if (mode === "Off") return
-  if (mode === "Guarding" && !refusedLater.has(name)) throw new TypeError(refusalOf(name))
+  if (mode === "Guarding" && !refusedLater.has(name)) throw errorOf(name, callee)
   called = name
+  if (isRepeated) refusal ??= errorOf(name, callee)
 }
 
 const hasLeaderTime = (): boolean => mode === "Guarding"
@@ -49,7 +62,7 @@ const current = () => ({
 })
 
 /** The program's own functions. They are read for each batch, because tests replace them. */
-let outer = current()
+let outer: ReturnType<typeof current>
 
 const RealDate = Date
 
@@ -63,12 +76,12 @@ const HandlerDate: DateConstructor = new Proxy(RealDate, {
 })
 
 const random = (): number => {
-  check("Math.random")
+  check("Math.random", random)
   return outer.random()
 }
 
 const request: typeof fetch = (...given) => {
-  check("fetch")
+  check("fetch", request)
   return mode === "Guarding" ? new Promise(() => {}) : outer.fetch(...given)
 }
 
@@ -95,11 +108,11 @@ const use = (functions: typeof outer, constructor: DateConstructor): void => {
 const wrappers = new WeakSet<object>()
 
 /** Wraps a function for good. `inHandler` may throw, or return a result in its place. */
-const wrap = (holder: object, name: string, inHandler: (given: Array<unknown>) => unknown): void => {
+const wrap = (holder: object, name: string, inHandler: (given: Array<unknown>, callee: Callee) => unknown): void => {
   const real: unknown = Reflect.get(holder, name)
   if (typeof real !== "function" || wrappers.has(real)) return
   const apply = (target: Method, self: unknown, given: Array<unknown>): unknown =>
-    inHandler(given) ?? Reflect.apply(target, self, given)
+    inHandler(given, apply) ?? Reflect.apply(target, self, given)
   const wrapper = new Proxy(real as Method, { apply })
   wrappers.add(wrapper)
   Reflect.set(holder, name, wrapper)
@@ -126,7 +139,9 @@ let wrappedUuid: unknown
 const wrapOthers = (): void => {
   for (const holder of [crypto, process.getBuiltinModule("node:crypto")]) {
     for (const name in holder) {
-      if (/^(?:random|getRandom|generate)/.test(name)) wrap(holder, name, () => check(`crypto.${name}`))
+      if (/^(?:random|getRandom|generate)/.test(name)) {
+        wrap(holder, name, (_, callee) => check(`crypto.${name}`, callee))
+      }
     }
   }
   wrappedUuid = crypto.randomUUID
@@ -138,8 +153,10 @@ const wrapOthers = (): void => {
 
 // Update `import { randomUUID } from "node:crypto"` now. This copies the exports of all of Node's
 // modules, so a later call would make a test's fake timers and mocks permanent.
-wrapOthers()
-process.getBuiltinModule("node:module").syncBuiltinESMExports()
+if (typeof process !== "undefined") {
+  wrapOthers()
+  process.getBuiltinModule("node:module").syncBuiltinESMExports()
+}
 
 let isReplaced = false
 
@@ -173,7 +190,7 @@ export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): 
   mode = "Guarding"
   timeMs = leaderMs
   try {
-    for (let isRepeated = false;; isRepeated = true) {
+    for (;; isRepeated = true) {
       called = undefined
       try {
         const outcome = run(isRepeated)
@@ -181,9 +198,11 @@ export const guarding = <A>(leaderMs: number, run: (isRepeated: boolean) => A): 
       } catch (cause) {
         if (called === undefined) throw cause
       }
-      if (isRepeated) throw new TypeError(refusalOf(called))
+      if (refusal !== undefined) throw refusal
     }
   } finally {
+    isRepeated = false
+    refusal = undefined
     mode = "Off"
   }
 }

@@ -6,6 +6,8 @@
 import { StorageError } from "../../Storage.ts"
 import { listed } from "../../text/Wording.ts"
 import * as HandlerEntries from "../encoding/HandlerEntries.ts"
+import type { VersionSchema } from "../interface/VersionSchemas.ts"
+import * as UpgradeAdvice from "../typed/UpgradeAdvice.ts"
 
 /** The marks of one version's handlers, by procedure. */
 export type OwnMarks = ReadonlyMap<string, {
@@ -14,25 +16,40 @@ export type OwnMarks = ReadonlyMap<string, {
   readonly same: ReadonlyArray<string>
 }>
 
-/** The property that holds the `OwnMarks` in a machine's options. */
-export const key: unique symbol = Symbol.for("titan/HandlerMarks")
+/** What a program's source tells about one version's handlers (`HandlerMarks.ts`). */
+export interface HandlerText {
+  readonly marks: () => OwnMarks
+  /** True if the code lacks strict mode, and so would skip a write to the frozen state silently. */
+  readonly isSloppy: boolean
+}
 
-const refusal = ({ marks, version }: HandlerEntries.Marks, all: OwnMarks, edited: ReadonlyArray<string>) => {
-  const items = [...all].flatMap(([tag, { own }]) =>
-    Object.hasOwn(marks, tag) && marks[tag] !== own ? [JSON.stringify(`${tag} ${own} = ${marks[tag]}`)] : []
-  )
+const key = Symbol.for("titan/HandlerText")
+
+/** Returns a hidden option of `StateMachine.make`, for a caller that wraps the handlers. */
+export const asOption = (text: HandlerText): object => ({ [key]: text })
+
+export const textIn = (options: object): HandlerText | undefined => Reflect.get(options, key)
+
+interface Version extends Pick<VersionSchema, "schemas"> {
+  readonly text: HandlerText
+}
+
+const refusal = ({ marks, version }: HandlerEntries.Marks, own: Version, edited: ReadonlyArray<string>) => {
+  const items = edited.map((tag) => JSON.stringify(`${tag} ${own.text.marks().get(tag)?.own} = ${marks[tag]}`))
   const handlers = edited.length === 1 ? "handler" : "handlers"
+  const { next, options } = UpgradeAdvice.forEdit(own, version + 1, edited)
   return new StorageError({
     reason: "Unsupported",
     path: "state machine",
     message: [
       `the text of the ${handlers} ${listed(edited)} has changed since version ${version} of the machine began, `
       + "so this program could compute other results for acknowledged commands. Nothing was changed.",
-      "If every call that was possible before does the same, as after a rename or with another bundler, "
-      + "put this into the options of implement:",
+      "If every call that was possible before does the same (after a rename, with another bundler, or if the handler "
+      + `only reads a new optional field), add this to ${options}, and keep the items that the list has:`,
       `  sameHandlers: [${items.join(", ")}]`,
-      "If a call does something new, undo the edit, and serve this in place of Live, the result of implement:",
-      `  Machine.amend(Live, { ${edited.map((tag) => `${tag}: /* the edited handler */`).join(", ")} })`,
+      `If such a call does something new, undo the edit, and add version ${version + 1}. Live is the machine that you `
+      + "serve now, with all its earlier versions:",
+      `  ${next}`,
       "See docs/change-machines.md#edit-a-handler"
     ].join("\n")
   })
@@ -40,38 +57,43 @@ const refusal = ({ marks, version }: HandlerEntries.Marks, all: OwnMarks, edited
 
 export class HandlerRecord {
   readonly name = "handlers"
-  readonly #marksOf: (version: number) => OwnMarks | undefined
+  readonly #versionOf: (version: number) => Version | undefined
   #recorded: HandlerEntries.Marks | undefined
   /** The version whose record has all handlers of this program. */
   #completeVersion = 0
   /** Only a real server sets this. Tests and replays of the history compare two programs. */
   isEnforced = false
 
-  constructor(marksOf: (version: number) => OwnMarks | undefined) {
-    this.#marksOf = marksOf
+  constructor(versionOf: (version: number) => Version | undefined) {
+    this.#versionOf = versionOf
   }
 
   get size(): number {
     return this.#recorded === undefined ? 0 : 1
   }
 
-  /** Returns the entry that the log lacks, if this program has a handler that isn't recorded. */
-  entryDue(version: number): Uint8Array | undefined {
-    const all = version === this.#completeVersion ? undefined : this.#marksOf(version)
-    if (all === undefined) return undefined
+  /** Returns the record that this program would write. */
+  ownRecord(version: number): HandlerEntries.Marks {
+    const all = [...this.#versionOf(version)?.text.marks() ?? []].toSorted(([a], [b]) => a < b ? -1 : 1)
     // Prefer an earlier text, so that the former release still starts.
-    const marks = Object.fromEntries([...all].map(([tag, { own, same }]) => [tag, same[0] ?? own]))
-    return HandlerEntries.encode({ _tag: "Marks", version, marks })
+    const marks = Object.fromEntries(all.map(([tag, { own, same }]) => [tag, same[0] ?? own]))
+    return { _tag: "Marks", version, marks }
+  }
+
+  /** Tells how many of this program's handlers the log has recorded. */
+  recorded(version: number): "All" | "Some" | "None" {
+    if (version === this.#completeVersion || this.#versionOf(version) === undefined) return "All"
+    return this.#recorded?.version === version ? "Some" : "None"
   }
 
   /** Returns the error for a program that has edited a handler since `record`. */
   problemWith(record: HandlerEntries.Marks): StorageError | undefined {
-    const all = this.isEnforced ? this.#marksOf(record.version) : undefined
+    const own = this.isEnforced ? this.#versionOf(record.version) : undefined
     const edited = Object.entries(record.marks).flatMap(([tag, mark]) => {
-      const found = all?.get(tag)
+      const found = own?.text.marks().get(tag)
       return found === undefined || found.own === mark || found.same.includes(mark) ? [] : [tag]
     })
-    return all === undefined || edited.length === 0 ? undefined : refusal(record, all, edited)
+    return own === undefined || edited.length === 0 ? undefined : refusal(record, own, edited)
   }
 
   /** Adds the marks of new procedures. Throws if this program has edited a recorded handler. */
@@ -81,7 +103,7 @@ export class HandlerRecord {
     const problem = this.problemWith({ ...entry, marks })
     if (problem !== undefined) throw problem
     this.#recorded = { ...entry, marks }
-    const isComplete = [...this.#marksOf(version)?.keys() ?? []].every((tag) => Object.hasOwn(marks, tag))
+    const isComplete = Object.keys(this.ownRecord(version).marks).every((tag) => Object.hasOwn(marks, tag))
     this.#completeVersion = isComplete ? version : 0
   }
 

@@ -14,13 +14,13 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import * as HandlerEntries from "../encoding/HandlerEntries.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { Part } from "../encoding/ReducerContent.ts"
-import { hashOf } from "../typed/ResultSum.ts"
+import { hashOf, mix } from "../typed/ResultSum.ts"
 
 const { Sum } = HandlerEntries
 
 const stored = jsonBytes(Schema.Struct({ period: Schema.Int, closed: Sum, open: Sum, drift: Schema.Int }))
 
-const empty: HandlerEntries.Sum = { count: 0, value: 0, layout: "" }
+const empty: HandlerEntries.Sum = { count: 0, value: 0, layout: "", members: 0 }
 
 export class OutcomeSums {
   readonly name = "outcomes"
@@ -47,9 +47,11 @@ export class OutcomeSums {
     else if (open.layout !== layout) open.layout = ""
   }
 
-  /** Adds the result or an event of the latest command. */
-  add(bytes: Uint8Array): void {
-    this.#open.value = hashOf(this.#open.value + this.#open.count, bytes)
+  /** Adds the result or an event of the latest command. `member` is a hash of its own schema. */
+  add(bytes: Uint8Array, member: number): void {
+    const open = this.#open
+    open.value = hashOf(open.value + open.count, bytes)
+    open.members = mix(open.members + open.count, member)
   }
 
   entry(): Uint8Array {
@@ -57,7 +59,8 @@ export class OutcomeSums {
   }
 
   #compare(own: HandlerEntries.Sum, told: HandlerEntries.Sum, index: LogIndex): void {
-    if (own.layout === "" || own.layout !== told.layout || own.value === told.value) return
+    const isComparable = own.members === told.members || (own.layout !== "" && own.layout === told.layout)
+    if (!isComparable || own.value === told.value) return
     this.#drift = Math.imul(this.#drift + own.value, 0x9e37_79b1) | 1
     this.differsAt ??= index
   }

@@ -251,9 +251,10 @@ export class CommandRunner<S, C, R> {
   }
 
   #sumUp(next: Applied<S, C, R>, reply: Uint8Array, events: Run["events"] = []): void {
-    const { outcomeForms, outcomes } = this.#parts
-    outcomes.add(outcomeForms.result(next.result, reply))
-    for (const [i, event] of events.entries()) outcomes.add(outcomeForms.event(next.events?.[i], event))
+    const { outcomeForms, outcomeLayout, outcomes } = this.#parts
+    if (outcomeLayout === "") return
+    outcomeForms.result(outcomes, next.result, reply)
+    for (const [i, event] of events.entries()) outcomeForms.event(outcomes, next.events?.[i], event)
   }
 
   /** Runs the command of the timer `fired`, if given, and otherwise the entry's own command. */
@@ -349,7 +350,7 @@ export class CommandRunner<S, C, R> {
     const check = this.rules.guardsHandlers ? HandlerEntries.decode(command) : undefined
     if (check !== undefined) {
       if (check._tag === "Sums") outcomes.apply(check, committed.index)
-      else if (check.version === version) handlers.apply(check)
+      else if (check._tag === "Marks" && check.version === version) handlers.apply(check)
       return done
     }
     const elapsedMs = hasKeys ? KeyEntries.elapsedIn(command) : undefined

@@ -33,11 +33,11 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
 {
   readonly schemas: Contract<C, R, Q, A>["schemas"] & {
     readonly state: Schema.Codec<S, unknown>
-    readonly [HandlerRecord.key]?: HandlerRecord.OwnMarks
     readonly [clientVersion]?: number
   }
   readonly content: StateContent<S>
   readonly reducer: Reducer<S, C, R, Q, A>
+  readonly text: HandlerRecord.HandlerText
   /** Gives handlers the time even below the feature level from which all have it. */
   readonly usesTime: boolean
   /**

@@ -225,27 +225,29 @@ const withoutOrder = (
   }
 })
 
-/** Returns the `layout` of a version's sums. Equal outcomes must have equal bytes under one layout. */
+/** Returns the `layout` of a version's sums. It is empty if they can't be compared. */
 const outcomeLayoutOf = ({ schemas: { event, result, state } }: Definition): string => {
   const parts = event === undefined ? [result] : [result, event]
-  const isUnstable = [state, ...parts].some(UnstableKeys.areIn)
-  return isUnstable ? "" : digest(new TextEncoder().encode(JSON.stringify(parts.map(describe)))).slice(0, 8)
+  if ([state, ...parts].some(UnstableKeys.areIn)) return ""
+  return digest(new TextEncoder().encode(JSON.stringify(parts.map(describe)))).slice(0, 8)
 }
 
 const outcomeFormsOf = (
-  { event, result, state }: Definition["schemas"],
+  { event = Schema.Never, result, state }: Definition["schemas"],
   lenient: Lenient,
   sortedEvent: (bytes: Uint8Array) => Uint8Array
-): Record<"result" | "event", OutcomeForms.OutcomeForm> =>
-  isJsonText(state)
-    ? {
-      result: (value, reply) => typeof value === "object" ? unorderedJson(value) : reply,
-      event: (_, bytes) => sortedEvent(bytes)
+): Record<"result" | "event", OutcomeForms.OutcomeForm> => {
+  if (isJsonText(state)) {
+    return {
+      result: (sums, value, reply) => sums.add(typeof value === "object" ? unorderedJson(value) : reply, 0),
+      event: (sums, _, bytes) => sums.add(sortedEvent(bytes), 0)
     }
-    : {
-      result: OutcomeForms.make(result, (reply) => lenient.result.decode(reply.subarray(1))),
-      event: OutcomeForms.make(event ?? Schema.Never, (bytes) => lenient.event?.decode(bytes))
-    }
+  }
+  return {
+    result: OutcomeForms.make(result, (reply) => lenient.result.decode(reply.subarray(1))),
+    event: OutcomeForms.make(event, (bytes) => lenient.event?.decode(bytes))
+  }
+}
 
 export const make = (definition: Definition, shared: Shared): Version => {
   const { codecs, content, declared, isFullFor, reducer, schemas, usesTime, version } = definition

@@ -10,7 +10,7 @@ const crc32 = (bytes: Uint8Array): number => process.getBuiltinModule("node:zlib
 /** A reply shorter than this is hashed in a loop, which is faster than calling `crc32`. */
 const shortBytes = 256
 
-const mix = (hash: number, value: number): number => {
+export const mix = (hash: number, value: number): number => {
   const product = Math.imul(hash ^ value, 0x9e37_79b1)
   return product ^ (product >>> 15)
 }

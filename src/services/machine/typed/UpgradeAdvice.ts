@@ -35,3 +35,20 @@ export const optionsFor = (version: Version | undefined): string =>
  */
 export const conversionFor = (version: Version, name: string): string =>
   name === "command" && isMachine(version) ? "convert" : name
+
+/**
+ * Advises a user who has edited handlers: `options` is the place for `sameHandlers`, and `next` the
+ * call that declares the version with the number `number`.
+ */
+export const forEdit = (
+  version: Version,
+  number: number,
+  edited: ReadonlyArray<string>
+): Record<"next" | "options", string> => {
+  const handlers = edited.map((tag) => `${tag}: /* the edited handler */`).join(", ")
+  if (isMachine(version)) return { options: "the options of implement", next: `Machine.amend(Live, { ${handlers} })` }
+  const next = `{ /* as in Live, and */ version: ${number}, ${handlers} }`
+  const isPlain = version.schemas.state !== undefined && isJsonText(version.schemas.state)
+  const call = isPlain ? `upgrade(Live, ${next}` : `StateMachine.upgrade(Live, StateMachine.make(${next})`
+  return { options: "the machine, beside apply", next: `${call}, { isKnown: () => true })` }
+}

@@ -49,7 +49,9 @@ const clockOf = (running: RunningVersion, usesTime: boolean): MachineClock => ({
 const handlersOf = (running: RunningVersion): HandlerHooks => ({
   enforce: () => void (running.handlers.isEnforced = running.current.held.audit === undefined),
   problemWith: (record) => running.handlers.problemWith(record),
-  marksDue: () => running.handlers.entryDue(running.number),
+  isEnforced: () => running.handlers.isEnforced,
+  ownRecord: (version) => running.handlers.ownRecord(version),
+  recorded: () => running.handlers.recorded(running.number),
   outcomes: running.outcomes
 })
 

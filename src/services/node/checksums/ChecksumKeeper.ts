@@ -74,6 +74,10 @@ export class ChecksumKeeper implements NodePart {
     this.#states = states
   }
 
+  get states(): Checksums.Note["states"] {
+    return this.#states
+  }
+
   onApplied(): void {
     this.#noteDue.openUnsafe()
     this.#hashDue.openUnsafe()

@@ -24,6 +24,7 @@ import { announcedVersions } from "../../machine/interface/UpgradeTargets.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import { StorageError } from "../../Storage.ts"
+import { isFounding } from "./Founding.ts"
 import type { Announcing } from "./LevelExchange.ts"
 import { findObstacle, type Obstacle } from "./MemberSupport.ts"
 import type { MinimumLevel } from "./MinimumLevel.ts"
@@ -160,7 +161,7 @@ export class FeatureLevels {
     // other.
     const ofMachine = Math.max(Levels.latest(levels), Math.min(wanted, common(this.announced)))
     const ofTitan = Math.max(titanInForce, common(this.#announcedOfTitan))
-    const least = this.minimum.isMissing(state) ? levelMin : 0
+    const least = this.minimum.isMissing(state) ? this.#firstLevel(state, isHeld) : 0
     const level = this.#titanSupported === 0
       ? Levels.combined(Math.max(ofMachine, least), titanInForce)
       : Levels.combined(ofMachine, Math.max(ofTitan, least))
@@ -168,6 +169,16 @@ export class FeatureLevels {
     if (LevelChange.next(state, announced) === undefined) return
     if (this.#transport.exchange?.confirm(members) === false) return
     this.#offer({ _tag: "RaiseLevel", announced })
+  }
+
+  /**
+   * Returns the level of Titan at which a cluster below the minimum goes on. A new cluster ignores
+   * its absent voters, because its programs rely on what this release gives their handlers.
+   */
+  #firstLevel(state: LeaderState, isHeld: boolean): number {
+    if (isHeld || !isFounding(state)) return levelMin
+    const announced = this.#titanSupported === 0 ? this.announced : this.#announcedOfTitan
+    return Math.max(levelMin, Math.min(...announced.values()))
   }
 
   /** Returns the members that keep the level from rising to `needed`. */

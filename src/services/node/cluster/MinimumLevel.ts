@@ -25,7 +25,7 @@ import type { UpgradeHold } from "./UpgradeHold.ts"
 
 /**
  * The time for which a request waits for the absent voters of a new cluster, in milliseconds. The
- * cluster then begins at `levelMin` without them.
+ * cluster then begins without them.
  */
 export const foundingMsMax = 2000
 

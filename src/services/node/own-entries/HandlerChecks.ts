@@ -1,68 +1,139 @@
 /**
  * Writes the entries with which servers notice an edited handler (`HandlerEntries.ts`): the marks
- * of a machine's handlers before their first command, and the sums of their outcomes afterwards.
+ * of a machine's handlers before their first command, and checksums of their outcomes afterwards.
  */
 import type { Proposal } from "../../../domain/Event.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
+import { handlersName, handlersPrefixOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
+import * as HandlerEntries from "../../machine/encoding/HandlerEntries.ts"
+import * as Reply from "../../machine/encoding/Reply.ts"
 import type { HandlerHooks, Hosted } from "../../machine/interface/NodeHooks.ts"
+import { unnamed } from "../../status/StateComparison.ts"
+import * as Checksums from "../checksums/Checksums.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
-import type { OwnEntry, Source } from "./OwnEntries.ts"
+import type { NodeBase } from "../NodePart.ts"
+import type { OwnEntry, Source, TooNew } from "./OwnEntries.ts"
 
 /** The time after a command until the leader logs its sum. An idle machine writes nothing. */
 const sumPauseMs = 1000
 
-interface Parts {
+const none: ReadonlyArray<never> = []
+
+interface Parts extends Pick<NodeBase, "now" | "transport"> {
   readonly hosted: Hosted
   readonly handlers: HandlerHooks
   readonly levels: Pick<FeatureLevels, "titanLevel">
-  readonly now: () => number
+  /** Has this server's latest checksums of the states, if its storage keeps them. */
+  readonly checksums: Pick<Checksums.Note, "states"> | undefined
   /** Returns true while `entry` must wait, because its machine is switching to another version. */
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
+interface Own {
+  readonly version: number
+  readonly announced: string
+  readonly entry: Uint8Array
+}
+
 export class HandlerChecks implements Source {
   readonly #parts: Parts
+  #own: Own | undefined
   #sumDueMs = Infinity
+  /** The checksums of the state that this server has last offered, and last put into a batch. */
+  #offeredState: string | undefined
+  #toldState: string | undefined
   #appended = { term: 0, index: 0 }
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
-  #unrecorded(state: LeaderState): Uint8Array | undefined {
-    const { handlers, levels } = this.#parts
-    const isOnItsWay = this.#appended.term === state.term && this.#appended.index > state.lastApplied
-    return isOnItsWay || levels.titanLevel(state) < firstLevel.guardedHandlers ? undefined : handlers.marksDue()
+  /** Returns this program's record of the running handlers, while the log lacks some of them. */
+  #unrecorded(state: LeaderState): Own | undefined {
+    const { handlers, hosted, levels } = this.#parts
+    if (handlers.recorded() === "All" || levels.titanLevel(state) < firstLevel.guardedHandlers) return undefined
+    if (this.#appended.term === state.term && this.#appended.index > state.lastApplied) return undefined
+    const version = hosted.machine.nodeHooks?.versions?.running() ?? 1
+    if (this.#own?.version === version) return this.#own
+    const record = handlers.ownRecord(version)
+    return this.#own = { version, announced: handlersName(hosted.name, record), entry: HandlerEntries.encode(record) }
   }
 
-  /** Returns the entry that needs no command: the sums, or the marks after a switch of versions. */
-  #ownEntry(state: LeaderState): Uint8Array | undefined {
-    const { handlers, hosted, isFrozen, now } = this.#parts
-    const { outcomes } = handlers
+  /** Returns the connected members that have other handlers. The record could stop them. */
+  #differing({ role }: LeaderState, { announced, version }: Own): ReadonlyArray<NodeId> {
+    const { handlers, hosted, transport } = this.#parts
+    if (!handlers.isEnforced()) return []
+    const prefix = handlersPrefixOf(hosted.name, version)
+    const isOther = (name: string): boolean => name.startsWith(prefix) && name !== announced
+    const all = transport.supportedMachines()
+    return [...role.progress.keys()].filter((id) => Object.keys(all.get(id) ?? {}).some(isOther))
+  }
+
+  #marksDue(state: LeaderState): Uint8Array | undefined {
+    const own = this.#unrecorded(state)
+    return own === undefined || this.#differing(state, own).length > 0 ? undefined : own.entry
+  }
+
+  #stateDue(): HandlerEntries.State | undefined {
+    const { checksums, handlers, hosted } = this.#parts
+    if (checksums === undefined || !handlers.isEnforced()) return undefined
+    const { states } = checksums
+    const found = states.checksums.find(({ machine }) => machine === (hosted.name || unnamed))
+    if (found === undefined || found.value === this.#toldState) return undefined
+    return { _tag: "State", index: states.index, engine: Checksums.engine(), layout: found.layout, value: found.value }
+  }
+
+  /** Returns the entries that need no command: checksums, or the marks after a switch. */
+  #ownEntries(state: LeaderState): ReadonlyArray<OwnEntry> {
+    const { handlers: { outcomes }, hosted, isFrozen, now } = this.#parts
+    if (outcomes.size === 0) return none
     this.#sumDueMs = outcomes.isDue ? Math.min(this.#sumDueMs, now() + sumPauseMs) : Infinity
-    const marks = outcomes.size > 0 ? this.#unrecorded(state) : undefined
-    const entry = marks ?? (outcomes.isDue && now() >= this.#sumDueMs ? outcomes.entry() : undefined)
-    const bytes = entry && hosted.addressed(entry)
-    return bytes === undefined || isFrozen(bytes) || hosted.isUndeclared() ? undefined : bytes
+    const marks = this.#marksDue(state)
+    const sums = now() >= this.#sumDueMs ? outcomes.entry() : undefined
+    // While commands arrive, the state's checksum waits for the next sums, to share their batch.
+    const checksum = sums !== undefined || !outcomes.isDue ? this.#stateDue() : undefined
+    if ((marks ?? sums ?? checksum) === undefined || hosted.isUndeclared()) return none
+    this.#offeredState = checksum?.value ?? this.#toldState
+    return [marks, sums, checksum && HandlerEntries.encode(checksum)]
+      .flatMap((entry) => entry === undefined ? [] : [{ bytes: hosted.addressed(entry) }])
+      .filter(({ bytes }) => !isFrozen(bytes))
   }
 
   needsBatch(state: LeaderState): boolean {
-    return this.#ownEntry(state) !== undefined
+    return this.#ownEntries(state).length > 0
   }
 
-  entriesDue(state: LeaderState, commands: ReadonlyArray<Proposal>, hasAsked: boolean): ReadonlyArray<OwnEntry> {
+  entriesDue(
+    state: LeaderState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ): ReadonlyArray<OwnEntry> {
     const { hosted } = this.#parts
-    const marks = this.#unrecorded(state)
-    if (marks !== undefined && commands.some(({ bytes }) => hosted.commandIn(bytes) !== undefined)) {
-      return [{ bytes: hosted.addressed(marks), isPrefix: true }]
+    if (this.#unrecorded(state) !== undefined && commands.some(({ bytes }) => hosted.commandIn(bytes) !== undefined)) {
+      const marks = this.#marksDue(state)
+      if (marks !== undefined) return [{ bytes: hosted.addressed(marks), isPrefix: true }]
     }
-    const bytes = hasAsked ? this.#ownEntry(state) : undefined
-    return bytes === undefined ? [] : [{ bytes }]
+    const entries = hasAsked ? this.#ownEntries(state) : none
+    if (entries.length > 0) this.#toldState = this.#offeredState
+    return entries
   }
 
   onAppended({ log, term }: NodeState): void {
     this.#appended = { term, index: log.lastIndex }
     this.#sumDueMs = Infinity
+  }
+
+  /** Refuses a version's first command while the members have different handlers for it. */
+  tooNew(state: LeaderState, command: Uint8Array): TooNew {
+    const { handlers, hosted } = this.#parts
+    const own = handlers.recorded() === "None" ? this.#unrecorded(state) : undefined
+    const servers = own === undefined || hosted.commandIn(command) === undefined ? none : this.#differing(state, own)
+    if (servers.length === 0) return undefined
+    const message = `the leader has other handlers for version ${own?.version} of the machine than ${
+      servers.join(" ")
+    }, and no command has run with them yet. Deploy one build to all servers`
+    return Reply.tooNew({ message, servers })
   }
 }

@@ -61,9 +61,10 @@ export const findExpected = Effect.fnUntraced(function*(
 
 const adviceFor = (machine: Machine, name: string, path: string): string => {
   const hosted = hostedBy(machine).all.find((one) => (one.name || unnamed) === name)
-  const call = UpgradeAdvice.callFor(newestOf(hosted))
-  return "Either apply has changed, or it or a schema is not a pure function. Start the version of the program that ran "
-    + `here last${call === undefined ? "" : `, and deploy a new rule with ${call}`}. `
+  const hasVersions = UpgradeAdvice.callFor(newestOf(hosted)) !== undefined
+  const next = ", and put the new rule into the next version (docs/change-machines.md#edit-a-handler)"
+  return "A handler, or a function that it calls, has changed, or it or a schema is not pure. Start the version of the "
+    + `program that ran here last${hasVersions ? next : ""}. `
     + `To accept the difference, which may undo acknowledged commands, run this and start again: rm ${shellWord(path)}`
 }
 

@@ -38,7 +38,7 @@ type Machine = StateMachine["Service"]
 
 export interface Source {
   /**
-   * The content of the snapshot (`ReplayContent.ts`). The stream is run once, and once more for
+   * The content of the snapshot (`ReplayContent.ts`). The stream is run twice, and once more for
    * each database.
    */
   readonly content: Stream.Stream<Uint8Array, StorageError>
@@ -107,6 +107,22 @@ export const applyBlock = Effect.fnUntraced(function*(machine: Machine, state: S
   }
 })
 
+/** Applies a block, and stops for each check whose entry it has. */
+const applyChecked = Effect.fnUntraced(function*(
+  machine: Machine,
+  state: State,
+  block: ReadonlyArray<Entry>,
+  checks: ReadonlyArray<EditedHandlers.StateCheck>
+) {
+  const before = state.index
+  for (const { index, run } of checks) {
+    if (index <= before || index > before + block.length) continue
+    yield* applyBlock(machine, state, block.slice(state.index - before, index - before))
+    yield* run
+  }
+  yield* applyBlock(machine, state, block.slice(state.index - before))
+})
+
 /** Returns a function that logs the progress from time to time. */
 const makeProgress = (clock: Clock.Clock, { base, last }: ReplayContent.Head) => {
   let dueMs = monotonicMs(clock) + progressMs
@@ -125,7 +141,7 @@ const lostFile = new StorageError({
 
 /** Brings the machine to the state after the last entry of `source`. */
 export const apply = Effect.fnUntraced(
-  function*(given: Machine, source: Source) {
+  function*(given: Machine, source: Source, checks: ReadonlyArray<EditedHandlers.StateCheck> = []) {
     const { blocks, head, state: base } = yield* ReplayContent.open(source.content)
     yield* Effect.annotateLogs(Effect.logInfo("replaying the restored entries"), { entries: head.last - head.base })
     const format = findFormat(given)
@@ -151,7 +167,7 @@ export const apply = Effect.fnUntraced(
     const replayed = Stream.runForEach(
       blocks,
       (bytes) =>
-        applyBlock(machine, state, block = source.decodeEntries(bytes)).pipe(
+        applyChecked(machine, state, block = source.decodeEntries(bytes), checks).pipe(
           Effect.andThen(caughtUp),
           Effect.andThen(() => progress(state.index))
         )
@@ -166,6 +182,9 @@ export const apply = Effect.fnUntraced(
   Effect.scoped,
   ReplayErrors.explained
 )
+
+const entriesIn = ({ content, decodeEntries }: Source): Stream.Stream<ReadonlyArray<Entry>, StorageError> =>
+  Stream.unwrap(Effect.map(ReplayContent.open(content), ({ blocks }) => Stream.map(blocks, decodeEntries)))
 
 const otherStorage = (path: string): StorageError =>
   new StorageError({
@@ -183,8 +202,10 @@ export const run = Effect.fnUntraced(
     const { decodeEntries } = storage
     const reader = yield* storage.openSnapshot
     if (decodeEntries === undefined || reader === undefined) return yield* otherStorage(storage.identity.nodeId)
-    const { levelMin, sessions, ...replayed } = yield* apply(machine, { content: reader.content, decodeEntries })
-    if (!acceptsDifferences) yield* EditedHandlers.checkReplay(machine)
+    const source = { content: reader.content, decodeEntries }
+    const checks = acceptsDifferences ? [] : yield* EditedHandlers.findStateChecks(machine, entriesIn(source))
+    const { levelMin, sessions, ...replayed } = yield* apply(machine, source, checks)
+    if (!acceptsDifferences) yield* EditedHandlers.checkOutcomes(machine)
     const { configuration, last } = placeholder
     const level = ReplayContent.levelAtLeast(replayed.level, levelMin, last.index)
     if (level !== undefined && level !== replayed.level) FeatureLevels.tell(machine, level)

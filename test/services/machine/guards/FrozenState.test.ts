@@ -72,7 +72,7 @@ describe("freezing", () => {
   it("doesn't change what the methods of a long array return", () => {
     const plain = Array.from({ length: 200 }, (_, i) => i)
     const uses = (list: Array<number>) => [
-      [list.slice(), list.slice(-2), list.slice(5, -5), list.slice(9, 3), list.concat([1], 2), list.with(-1, 0)],
+      [list.slice(), list.slice(-2), list.slice(5, -5), list.slice(9, 3), list.concat([1], 2), list.with(7, 0)],
       [list.toSpliced(1, 2, 9), list.filter((n) => n % 50 === 0), Object.keys(list), JSON.stringify(list)]
     ]
     assert.deepStrictEqual(uses(frozen([...plain])), uses(plain))

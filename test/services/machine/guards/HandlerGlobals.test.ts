@@ -7,6 +7,7 @@ import { randomBytes, randomInt } from "node:crypto"
 import { hostname } from "node:os"
 import { vi } from "vitest"
 import { guarding, watching } from "../../../../src/services/machine/guards/HandlerGlobals.ts"
+import type { CommandContext } from "../../../../src/services/named-machines/PlainContext.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { inCluster } from "../../node/comparedCluster.ts"
@@ -111,7 +112,7 @@ describe("in a cluster", () => {
   })
   const plain = {
     initial: { count: 0 },
-    apply: (state: { count: number }, command: string, at: any) => {
+    apply: (state: { count: number }, command: string, at: CommandContext<string>) => {
       state.count++
       if (command === "later") at.setTimer("again", at.timeMs + 500, "time")
       return stamp(command, at.timeMs)

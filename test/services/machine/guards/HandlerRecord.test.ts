@@ -1,6 +1,16 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer, Result, Schema } from "effect"
-import { KeyValueStore, Machine, RaftClient, StorageMemory } from "../../../../src/index.ts"
+import { Context, Effect, Layer, Result, Schema } from "effect"
+import {
+  Configuration,
+  KeyValueStore,
+  Machine,
+  RaftClient,
+  RaftNode,
+  StateMachine,
+  StorageMemory,
+  TransportMemory
+} from "../../../../src/index.ts"
+import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
 import * as EditedHandlers from "../../../../src/services/node/recovery/EditedHandlers.ts"
 import { IsPlanned } from "../../../../src/services/node/snapshots/FinalSnapshot.ts"
 import { open, record, restored } from "../../../layers/recordedCluster.ts"
@@ -107,6 +117,63 @@ it.effect(
     const balanceWith = (live: Live) => serving(storage, live.layer, (raft) => live.on(raft).read({ _tag: "Balance" }))
     const sameHandlers = pastedFrom((yield* Effect.flip(balanceWith(ledgerWith(released)))).message)
     assert.include(yield* balanceWith(ledgerWith(released, { sameHandlers })), { value: 1e7 })
+  })
+)
+
+const counter = { command: Schema.Int, state: Schema.Int, initial: 0 }
+const untyped = { ...counter, result: Schema.Void, query: Schema.Void, answer: Schema.Void, respond: () => {} }
+
+const otherForms = {
+  "StateMachine.reducer": (isEdited: boolean, sameHandlers: Array<string>) =>
+    StateMachine.reducer({ ...counter, sameHandlers, apply: isEdited ? (a, b) => b + a : (a, b) => a + b }),
+  "StateMachine.make": (isEdited: boolean, sameHandlers: Array<string>) =>
+    StateMachine.make({
+      ...untyped,
+      sameHandlers,
+      apply: isEdited
+        ? (a, b) => ({ state: b + a, result: undefined })
+        : (a, b) => ({ state: a + b, result: undefined })
+    }),
+  "a plain object": (isEdited: boolean, sameHandlers: Array<string>) =>
+    PlainMachine.reducerOf({
+      initial: [],
+      sameHandlers,
+      apply: isEdited ? (all: Array<number>) => all.push(1) : (list: Array<number>) => list.push(1)
+    })
+}
+
+it.effect.each(Object.entries(otherForms))(
+  "%s refuses an edited apply until sameHandlers names it",
+  ([, release]) =>
+    simulated(function*() {
+      const storage = StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) })
+      const add = (machine: Pick<StateMachine.Machine<number, number, unknown, void, unknown>, "layer" | "on">) =>
+        serving(storage, machine.layer, (raft) => machine.on(raft).propose(1))
+      yield* add(release(false, []) as never)
+      const { message } = yield* Effect.flip(add(release(true, []) as never))
+      assert.match(message, /the handler apply has changed[^]*upgrade\(Live, .*version: 2/)
+      yield* add(release(true, pastedFrom(message)) as never)
+    })()
+)
+
+it.effect(
+  "a leader refuses the first command while a member has other handlers, and stops no server",
+  simulated(function*() {
+    const network = TransportMemory.makeNetwork({ seed: 1 })
+    const start = Effect.fnUntraced(function*(id: string, { layer }: Live) {
+      const storage = StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: id }) })
+      const node = RaftNode.layer({ configuration: Configuration.ofVoters(["n1", "n2"]) })
+      const built = Layer.build(Layer.provide(node, [storage, TransportMemory.layer({ network, id }), layer]))
+      return Context.get(yield* built, RaftNode.RaftNode)
+    })
+    yield* Effect.scoped(Effect.gen(function*() {
+      const live = ledgerWith(released)
+      const nodes = [yield* start("n1", live), yield* start("n2", ledgerWith(renamed))]
+      yield* Effect.sleep(5000)
+      const deposit = (node: RaftNode.Service) => Effect.flip(live.on(node).propose({ _tag: "Deposit", cents: 1 }))
+      const messages = (yield* Effect.forEach(nodes, deposit)).map(({ message }) => message)
+      assert.match(messages.join(), /not applied: the leader has other handlers for version 1 of the machine than n/)
+    }))
   })
 )
 

@@ -1,16 +1,20 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
+import * as Machine from "../../../../src/services/Machine.ts"
+import { commandIn } from "../../../../src/services/machine/encoding/EntryCommand.ts"
 import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { firstLevel } from "../../../../src/support/Features.ts"
 import type { TestCluster } from "../../../../src/testing/TestCluster.ts"
 import { copyOf, sourceIn } from "../../../fixtures/replay.ts"
-import { open, restored } from "../../../layers/recordedCluster.ts"
+import { open, record, restored } from "../../../layers/recordedCluster.ts"
 import { quietly } from "../../../layers/storageDirectory.ts"
 import { alarms, assertAgreed, byNode, inCluster } from "../../node/comparedCluster.ts"
-import { calling, ledgerWith, type Live, withFee } from "./ledgers.ts"
+import { calling, Ledger, ledgerWith, type Live, procedures, withFee } from "./ledgers.ts"
 
 const taxed = (cents: number) => cents * 2
 const healthy = ledgerWith(calling())
@@ -57,6 +61,36 @@ it.live("the replay of the archive in handlers-1 refuses a program that computes
     const { client } = yield* open(directory, () => healthy.layer)
     assert.include(yield* healthy.on(client).read({ _tag: "Balance" }), { value: 300 })
   }).pipe(quietly))
+
+describe("the replay of an archive", { tags: "slow" }, () => {
+  const withTip = Machine.make("ledger", { ...procedures, commands: [...procedures.commands, Rpc.make("Tip")] })
+  const added = { Tip: (state: number) => Result.succeed({ state }) }
+  const releaseOf = (definition: typeof Ledger, booked: typeof taxed, told: typeof taxed) =>
+    definition.implement({ state: Schema.Int, initial: 0 })({
+      ...added,
+      Deposit: (total, { cents }) => Result.succeed({ state: total + booked(cents), result: told(cents) }),
+      Balance: Result.succeed
+    })
+
+  it.live("refuses another state, and another result beside a new procedure", () =>
+    Effect.gen(function*() {
+      const live = releaseOf(Ledger, Number, Number)
+      const cluster = yield* record(() => live.layer)
+      yield* live.on(cluster.client).read({ _tag: "Balance" })
+      const backup = yield* cluster.backup
+      yield* live.on(cluster.client).propose({ _tag: "Deposit", cents: 100 })
+      const tagsInLog = () =>
+        cluster.entries.map((entry) => HandlerEntries.decode(commandIn(entry) ?? new Uint8Array())?._tag).join()
+      yield* Effect.repeat(Effect.sleep(50), { until: () => /Sums.*State/.test(tagsInLog()), times: 400 })
+      const outcomeOf = Effect.fnUntraced(function*({ layer }: Live) {
+        const opened = open(yield* restored(cluster.upTo(backup)), () => layer)
+        return yield* Effect.match(opened, { onFailure: ({ message }) => message, onSuccess: () => "started" })
+      })
+      assert.match(yield* outcomeOf(releaseOf(Ledger, taxed, Number)), /computes another state.*--accept-replay/)
+      assert.include(yield* outcomeOf(releaseOf(withTip as never, Number, taxed)), "computes other results")
+      assert.strictEqual(yield* outcomeOf(releaseOf(withTip as never, Number, Number)), "started")
+    }).pipe(quietly))
+})
 
 describe.each(["result", "event"])("the sum of one %s", (kind) => {
   const Outcome = Schema.Union([
@@ -106,7 +140,7 @@ describe.each(["result", "event"])("the sum of one %s", (kind) => {
 describe("the sums of two servers", () => {
   const run = (sums: OutcomeSums, result: number, layout = "a") => {
     sums.begin(layout)
-    sums.add(Uint8Array.of(result))
+    sums.add(Uint8Array.of(result), layout.charCodeAt(0))
   }
   const entryOf = (sums: OutcomeSums) => HandlerEntries.decode(sums.entry()) as HandlerEntries.Sums
 

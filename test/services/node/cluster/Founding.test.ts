@@ -4,7 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../../src/features/KeyValueStore.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as Readiness from "../../../../src/services/status/Readiness.ts"
-import { levelMax, levelMin, levelMinAdvice } from "../../../../src/support/Features.ts"
+import { levelMax, levelMinAdvice } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { Counter } from "../../named-machines/deployments.ts"
 
@@ -49,12 +49,12 @@ describe("a new cluster whose third server crashes before the first election", (
       assert.strictEqual(titanLevel, levelMax)
     }))
 
-  it.effect("begins at the minimum level if a client's request has waited in vain for that server", () =>
+  it.effect("begins at the highest level if a client's request has waited in vain for that server", () =>
     Effect.gen(function*() {
       const cluster = yield* withoutThird(KeyValueStore.layer)
       yield* TestCluster.whileTimePasses(KeyValueClient.make(cluster.client).put("a", "1"))
       yield* assertReady(cluster)
-      assert.strictEqual((yield* cluster.node("n1").status).level, levelMin)
+      assert.strictEqual((yield* cluster.node("n1").status).level, levelMax)
     }))
 
   it.effect("starts the work of whileLeading, although no client sends a request", () =>

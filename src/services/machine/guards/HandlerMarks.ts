@@ -3,8 +3,7 @@
  * is first cleared of what formatters and bundlers change between two builds. Logs store the marks,
  * so a change to these rules would refuse every program.
  */
-import type { OwnMarks } from "../machine/guards/HandlerRecord.ts"
-import type { Procedure } from "./Procedures.ts"
+import type { HandlerText, OwnMarks } from "./HandlerRecord.ts"
 
 const ordinary = /\s+|\/\/.*|\/\*[^]*?\*\/|"(?:\\[^]|[^"\\])*"|'(?:\\[^]|[^'\\])*'|\.{3}|\.?[\w$]+|=>|[^]/y
 /** A part of a template, up to its end or its next expression. */
@@ -42,14 +41,15 @@ const tokensOf = (source: string): ReadonlyArray<Token> => {
   return tokens
 }
 
-const shortKeywords: ReadonlySet<string> = new Set(["if", "in", "of", "do", "for", "new", "try"])
+const shortKeywords: ReadonlySet<string> = new Set(["if", "in", "of", "do"])
 
 /**
- * Returns the part of a variable's name that stays the same in every build. Bundlers number names
- * that collide, as in `fee2` or `fee$1`, and minifiers choose short names anew.
+ * Returns the part of a variable's name that stays the same in every build. Rollup numbers names
+ * that collide, as in `fee$1`, and minifiers choose short names anew. The `fee2` of esbuild stays,
+ * because a person may have written it.
  */
 const stemOf = (text: string, isMinified: boolean): string =>
-  isMinified && text.length <= 3 && !shortKeywords.has(text) ? "" : text.replace(/(?<=[a-z])\$?\d+$/, "")
+  isMinified && text.length <= 2 && !shortKeywords.has(text) ? "" : text.replace(/(?<=\w)\$\d+$/, "")
 
 /** Removes spaces, comments, semicolons, trailing commas, the kind of quotes and generated names. */
 export const normalized = (source: string): string => {
@@ -65,7 +65,8 @@ export const normalized = (source: string): string => {
     const after = tokens[i + 1]?.text ?? ""
     if (text === ";" || (text === "," && /^[)\]}]$/.test(after))) return []
     if (/^["']/.test(text)) return [`"${text.slice(1, -1)}"`]
-    if (!name.test(text)) return [text]
+    if (!name.test(text)) return [/^\.?\d/.test(text) ? text.replaceAll("_", "") : text]
+    if (after === "=>") return ["(", variable(text), ")"]
     const isField = isInBraces && (before === "{" || before === ",")
     if (isField && after === ":") return [text]
     // Spell out `{ cents }`, because a bundler that renames the variable must do so.
@@ -79,10 +80,33 @@ const markOf = (handler: unknown): string =>
 const item = /^(.+) ([\da-f]{8}) = ([\da-f]{8})$/
 
 /**
- * An item of `sameHandlers`, such as "Pay 1a2b3c4d = 5e6f7a8b", lets the handler with the first
- * mark count as the recorded one. The next edit changes that mark, so an item permits one edit.
+ * Returns true if the code that has called `callee` lacks strict mode. V8 tells the function of a
+ * stack frame only then.
  */
-export const marksOf = (commands: ReadonlyArray<Procedure>, handlers: object, same: unknown = []): OwnMarks => {
+const isCallerSloppy = (callee: (...given: Array<never>) => unknown): boolean => {
+  const { prepareStackTrace, stackTraceLimit } = Error
+  const holder: { stack?: unknown } = {}
+  // `Reflect.set` doesn't throw if Node has frozen `Error` (--frozen-intrinsics).
+  Reflect.set(Error, "prepareStackTrace", (_: Error, [site]: Array<NodeJS.CallSite>) => site?.getFunction())
+  Reflect.set(Error, "stackTraceLimit", 1)
+  Error.captureStackTrace?.(holder, callee)
+  const isSloppy = typeof holder.stack === "function"
+  Reflect.set(Error, "prepareStackTrace", prepareStackTrace)
+  Reflect.set(Error, "stackTraceLimit", stackTraceLimit)
+  return isSloppy
+}
+
+/**
+ * Describes the handlers of commands that a program has passed to `callee`.
+ *
+ * An item of `same`, such as "Pay 1a2b3c4d = 5e6f7a8b", lets the handler with the first mark count
+ * as the recorded one. The next edit changes that mark, so an item permits one edit.
+ */
+export const textOf = (
+  handlers: Readonly<Record<string, unknown>>,
+  same: unknown = [],
+  callee?: (...given: Array<never>) => unknown
+): HandlerText => {
   const items = (Array.isArray(same) ? same : [undefined]).map((text) => {
     const [, tag, own, recorded] = item.exec(String(text)) ?? []
     if (recorded !== undefined) return { tag, own, recorded }
@@ -90,8 +114,15 @@ export const marksOf = (commands: ReadonlyArray<Procedure>, handlers: object, sa
       "sameHandlers needs the list that a refused start prints, such as [\"Pay 1a2b3c4d = 5e6f7a8b\"]"
     )
   })
-  return new Map(commands.map(({ _tag }) => {
-    const own = markOf(Reflect.get(handlers, _tag))
-    return [_tag, { own, same: items.flatMap((one) => one.tag === _tag && one.own === own ? [one.recorded] : []) }]
-  }))
+  const marksOf = ([tag, handler]: readonly [string, unknown]) => {
+    const own = markOf(handler)
+    const same = items.flatMap((one) => one.tag === tag && one.own === own ? [one.recorded] : [])
+    return [tag, { own, same }] as const
+  }
+  let marks: OwnMarks | undefined
+  return {
+    // Only servers need the marks, and browsers can't compute them.
+    marks: () => marks ??= new Map(Object.entries(handlers).map(marksOf)),
+    isSloppy: callee !== undefined && isCallerSloppy(callee)
+  }
 }
