@@ -109,7 +109,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "levels",
     bug: "a cluster below the minimum level waits for a member that is down",
     file: "src/services/node/cluster/FeatureLevels.ts",
-    find: "this.minimum.isMissing(state) ? levelMin : 0",
+    find: "this.minimum.isMissing(state) ? this.#firstLevel(state, isHeld) : 0",
     replace: "0",
     caughtBy: "tests",
     tests: minimum,
