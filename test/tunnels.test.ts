@@ -60,15 +60,19 @@ it.live.each([false, true])(
           fetch(`http://127.0.0.1:${first}/v1/status`).then((answer) => answer.json() as Promise<ServerStatus>)
         )
         const [leader, follower] = (yield* status).leader?.id === "n1" ? ["n1", "n2"] as const : ["n2", "n1"] as const
-        return { leader: targets[leader], endpoint: peers[follower], status }
+        return { leader: targets[leader], endpoint: peers[follower], client, status }
       })
       const [staging, laptop] = yield* Effect.all([start, start])
-      const before = (yield* laptop.status).lastLogIndex
+      // The log of a machine also grows by its leader's checksums.
+      const written: Effect.Effect<number, unknown> = isOwn
+        ? Sum.on(laptop.client).read()
+        : Effect.map(laptop.status, ({ lastLogIndex }) => lastLogIndex)
+      const before = yield* written
       staging.leader.port = laptop.leader.port
       const options = { endpoints: [staging.endpoint], deadlineMs: 1500 }
       yield* Effect.ignore(Effect.provide(Effect.flatMap(RaftClient.RaftClient, write), RaftClientHttp.layer(options)))
       const titan = connect(options)
       yield* Effect.promise(() => titan.put("k", "").catch(String).finally(() => titan.close()))
-      assert.strictEqual((yield* laptop.status).lastLogIndex, before)
+      assert.strictEqual(yield* written, before)
     }).pipe(Effect.provideService(References.MinimumLogLevel, "None"))
 )

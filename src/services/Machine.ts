@@ -304,9 +304,18 @@ interface Implemented {
   readonly handlers: object
 }
 
+interface Kept extends Implemented {
+  readonly again: (options: AnyOptions<unknown>, handlers: object) => object
+}
+
 const implemented = Symbol.for("titan/Implemented")
 
-const implement = (definition: Untyped, schemas: Schemas, given: Implemented, callee: (handlers: never) => unknown) => {
+const implement = (
+  definition: Untyped,
+  schemas: Schemas,
+  given: Implemented,
+  callee: (...given: Array<never>) => unknown
+): object => {
   const { name, "~versions": { options: { commands, queries } } } = definition
   const { handlers, options } = given
   const rules = rulesOf([...commands.map(Procedures.plain), ...queries], options, handlers)
@@ -326,7 +335,8 @@ const implement = (definition: Untyped, schemas: Schemas, given: Implemented, ca
     ...forClients,
     version
   })
-  return { ...machine, definition, [implemented]: given }
+  const again: Kept["again"] = (options, handlers) => implement(definition, schemas, { options, handlers }, amend)
+  return { ...machine, definition, [implemented]: { ...given, again } satisfies Kept }
 }
 
 const define = (shared: Shared): Untyped => {
@@ -367,7 +377,12 @@ const define = (shared: Shared): Untyped => {
     },
     implement: (given) =>
       function withHandlers(handlers): never {
-        return implement(definition, schemas, { options: given as never, handlers }, withHandlers) as never
+        return implement(
+          definition,
+          schemas,
+          { options: given as AnyOptions<unknown>, handlers },
+          withHandlers
+        ) as never
       }
   }
   return definition
@@ -554,7 +569,7 @@ export const amend = <Id, S, C extends Procedure, Q extends Procedure, E>(
   previous: Implementation<Id, S, C, Q, E>,
   handlers: NoInfer<Partial<Handlers<S, C, Q, E>>>
 ): Implementation<Id, S, C, Q, E> => {
-  const before = propertiesOf(previous)[implemented] as Implemented | undefined
+  const before = propertiesOf(previous)[implemented] as Kept | undefined
   if (before === undefined) throw withoutHandlers("amend")
   const { commands, queries } = previous.definition["~versions"].options
   const tags = [...commands, ...queries].map(({ _tag }) => _tag)
@@ -563,8 +578,10 @@ export const amend = <Id, S, C extends Procedure, Q extends Procedure, E>(
     tags.map((tag) => [tag, Reflect.get(handlers, tag) ?? Reflect.get(before.handlers, tag)])
   )
   const version = Arr.lastNonEmpty(chainOf(previous)).version + 1
-  const next = previous.definition.implement({ ...before.options, version } as never)(all as never)
-  return { ...next, ...StateMachine.upgrade(previous, next as never) } as never
+  const next = before.again({ ...before.options, version }, all)
+  // The casts restore the type parameters, which an amendment doesn't change.
+  const joined = StateMachine.upgrade(previous, next as typeof previous, ...[] as never)
+  return { ...next, ...joined } as typeof previous
 }
 
 /**

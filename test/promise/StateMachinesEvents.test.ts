@@ -49,20 +49,16 @@ it("a plain machine has timers, events and watches, except in commands that fail
   await expect(machine.watch(undefined, { after: 3 } as never).next()).rejects.toThrow("after")
 })
 
-it("a plain machine can return its third argument, but must declare time and events", async () => {
+it("a plain machine can return its third argument, but must declare events", async () => {
   const uses = [
     (at: CommandContext) => at,
-    (at: CommandContext) => at.setTimer("a", 1, 0),
-    (at: CommandContext) => at.timeMs,
     (at: CommandContext) => at.emit(1)
   ]
   const apply = (_: object, use: number, at: CommandContext) => uses[use]?.(at)
   await using titan = await serveInMemory({ machines: { plain: { initial: {}, apply } } })
   const { propose } = titan.machine("plain")
-  assert.hasAllKeys(await propose(0), ["index"])
-  await expect(propose(1)).rejects.toThrow("timers need usesTime")
-  await expect(propose(2)).rejects.toThrow("timeMs needs usesTime")
-  await expect(propose(3)).rejects.toThrow("events need usesEvents")
+  assert.hasAllKeys(await propose(0), ["index", "timeMs"])
+  await expect(propose(1)).rejects.toThrow("events need usesEvents")
 })
 
 it("timers of the same time fire in the order in which they were set last", async () => {

@@ -127,12 +127,12 @@ describe("a replay", { tags: "slow" }, () => {
   it.effect("fails if a handler or the reader modifies a state", () =>
     Effect.gen(function*() {
       const archive = yield* recording
-      yield* assertFails(replay(shopWith({ modifies: true }), { archive }), "Unreadable", /modified the old state/)
+      yield* assertFails(replay(shopWith({ modifies: true }), { archive }), "Differs", /these handlers comput/)
       const clearing = Stream.tap(
         replay(shopWith({}), { archive }),
         ({ state }) => Effect.sync(() => (state as Array<number>).fill(0))
       )
-      yield* assertFails(clearing, "Differs", /Copy the state/)
+      assert.instanceOf(yield* Effect.catchDefect(Stream.runDrain(clearing), Effect.succeed), TypeError)
     }))
 
   it.effect("verifies no step of a range in which the cluster has dropped sessions", () =>

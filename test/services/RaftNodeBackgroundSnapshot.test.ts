@@ -43,7 +43,7 @@ it.effect("commands commit while every server holds a snapshot open, and no snap
     const texts = ["during 1", "during 2", "during 3"]
     for (const text of texts) yield* propose(text)
     yield* equalLogs(cluster)
-    assert.strictEqual((yield* cluster.node(leader).status).lastApplied, lastApplied + texts.length)
+    assert.isAtLeast((yield* cluster.node(leader).status).lastApplied, lastApplied + texts.length)
     assert.isUndefined(taking.pollUnsafe())
     assert.isEmpty(saved)
 

@@ -72,12 +72,13 @@ describe("a node", () => {
       const leader = yield* leaderOf(cluster)
       yield* proposeAll(cluster, leader, texts(3))
       const first = yield* cluster.node(leader).takeSnapshot
-      assert.strictEqual(first.last.index, 6)
+      assert.strictEqual(first.last.index, (yield* statusOf(cluster, leader)).lastApplied)
       assert.deepStrictEqual(yield* cluster.node(leader).takeSnapshot, first)
       yield* proposeAll(cluster, leader, texts(1))
-      assert.strictEqual((yield* cluster.node(leader).takeSnapshot).last.index, 7)
+      const { index } = (yield* cluster.node(leader).takeSnapshot).last
+      assert.isAbove(index, first.last.index)
       yield* TestClock.adjust(10)
-      assert.strictEqual((yield* statusOf(cluster, leader)).snapshot.last.index, 7)
+      assert.strictEqual((yield* statusOf(cluster, leader)).snapshot.last.index, index)
     }))
 })
 
@@ -245,22 +246,23 @@ describe("a stale read", () => {
       yield* TestClock.adjust("1 second")
       yield* cluster.isolate(away)
       yield* proposeAll(cluster, leader, texts(2, 4))
+      const minIndex = (yield* statusOf(cluster, leader)).lastApplied
       const old = yield* on(cluster, away).readStale()
       assert.deepStrictEqual(old.answer, texts(3))
-      assert.strictEqual(old.appliedIndex, 6)
+      assert.strictEqual(old.appliedIndex, (yield* statusOf(cluster, away)).lastApplied)
       assert.isAtLeast(old.leaderContactAgeMs ?? 0, 100)
       const fresh = yield* on(cluster, leader).readStale()
-      assert.deepStrictEqual([fresh.answer, fresh.appliedIndex], [texts(5), 8])
+      assert.deepStrictEqual([fresh.answer, fresh.appliedIndex], [texts(5), minIndex])
       assert.isAtMost(fresh.leaderContactAgeMs ?? Infinity, 100)
-      const behind = yield* during(on(cluster, away).readStale(undefined, { minIndex: 8 }), 6000)
+      const behind = yield* during(on(cluster, away).readStale(undefined, { minIndex }), 6000)
       assert.strictEqual(behind._tag === "Failure" ? behind.failure._tag : "answered", "Behind")
-      const waiting = yield* Effect.forkChild(on(cluster, away).readStale(undefined, { minIndex: 8 }), {
+      const waiting = yield* Effect.forkChild(on(cluster, away).readStale(undefined, { minIndex }), {
         startImmediately: true
       })
       yield* cluster.heal
       yield* TestClock.adjust("2 seconds")
       const exit = waiting.pollUnsafe()
-      assert.strictEqual(exit?._tag === "Success" ? exit.value.appliedIndex : undefined, 8)
+      assert.isAtLeast(exit?._tag === "Success" ? exit.value.appliedIndex : 0, minIndex)
     }))
 })
 

@@ -30,7 +30,8 @@ const readersOfOthers = [
   "features/sql/server/migrations/MigrationGate.ts",
   "promise/sql/Prisma.ts",
   "services/machine/encoding/Reply.ts",
-  "services/machine/encoding/UntaggedUnion.ts"
+  "services/machine/encoding/UntaggedUnion.ts",
+  "services/machine/typed/FailureReports.ts"
 ]
 
 const systemCode = /\bE[A-Z]{4,}\b/

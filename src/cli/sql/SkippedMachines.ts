@@ -9,8 +9,8 @@
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import { orUndefined, storeCommandOf } from "../../features/sql/model/Messages.ts"
-import { commandIn } from "../../services/machine/encoding/EntryCommand.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
+import { commandIn } from "../../services/machine/interface/EntryCommand.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 
 /**

@@ -20,7 +20,6 @@ import { accessTo } from "../machine/typed/TypedAccess.ts"
 import * as TypedGrowth from "../machine/typed/TypedGrowth.ts"
 import { calling } from "../machine/versions/VersionConversion.ts"
 import * as StateMachine from "../StateMachine.ts"
-import { listed } from "../text/Wording.ts"
 import * as PlainContext from "./PlainContext.ts"
 
 /**
@@ -141,7 +140,7 @@ export const problem = (given: object): string | undefined => {
   const other = Object.keys(all).find((name) => !["initial", "apply", "query", ...optional].includes(name))
   if (other !== undefined) {
     return `has no option ${JSON.stringify(other)}; a machine has initial, apply and query, and may have ${
-      listed(optional)
+      optional.join(", ")
     }`
   }
   if (typeof usesTime !== "boolean") return "usesTime must be true or false"

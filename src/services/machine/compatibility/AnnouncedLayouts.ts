@@ -13,7 +13,6 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Version from "effect/Version"
 import * as CheckPlaces from "../encoding/CheckPlaces.ts"
-import type { Marks } from "../encoding/HandlerEntries.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { KeyRecord } from "../encoding/KeyEntries.ts"
 import { SchemaLayout } from "../encoding/SchemaLayout.ts"
@@ -91,21 +90,14 @@ export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.check
  */
 export const eventsName = (name: string, version: number): string => `titan/events/${name}/${version}`
 
-const digestOf = (marks: Readonly<Record<string, string>>): string =>
-  process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url").slice(0, 16)
-
 /**
  * Returns the name with which a server announces how its program computes idempotency keys. It
  * contains a hash of the `KeyRecord`, so programs that compute them alike announce the same name.
  */
-export const keysName = (name: string, { marks, version }: KeyRecord): string =>
-  `titan/keys/${name}/${version}/${digestOf(marks)}`
-
-export const handlersPrefixOf = (name: string, version: number): string => `titan/handlers/${name}/${version}/`
-
-/** Returns the name with which a server announces the texts of one version's handlers. */
-export const handlersName = (name: string, { marks, version }: Marks): string =>
-  handlersPrefixOf(name, version) + digestOf(marks)
+export const keysName = (name: string, { marks, version }: KeyRecord): string => {
+  const hash = process.getBuiltinModule("node:crypto").hash("sha256", JSON.stringify(marks), "base64url")
+  return `titan/keys/${name}/${version}/${hash.slice(0, 16)}`
+}
 
 const namesOfChecks = (hosted: Hosted): ReadonlyArray<string> =>
   (hosted.machine.nodeHooks?.versionSchemas?.all ?? []).map(({ version }) => {
@@ -121,8 +113,8 @@ export const of = (machine: Service): Announcement => {
       if (schemas.event !== undefined) announcement[eventsName(one.name, version)] = 1
       const record = one.machine.nodeHooks?.delivery?.keyRecordOf(version)
       if (record !== undefined) announcement[keysName(one.name, record)] = 1
-      const marks = one.machine.nodeHooks?.handlers?.ownRecord(version)
-      if (marks !== undefined) announcement[handlersName(one.name, marks)] = 1
+      const handlers = one.machine.nodeHooks?.handlers?.own(one.name, version)
+      if (handlers !== undefined) announcement[handlers.announced] = 1
     }
     const { newest = 1, oldest = 1 } = one.machine.nodeHooks?.versions ?? {}
     for (let version = newest; version >= oldest; version--) {

@@ -5,9 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"
-import * as EntryCommand from "../encoding/EntryCommand.ts"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import * as EntryCommand from "../interface/EntryCommand.ts"
 import type { Service } from "../interface/MachineService.ts"
 import { type Versioned, versionedIn } from "../interface/UpgradeTargets.ts"
 import { refused } from "./StateRestoring.ts"

@@ -1,9 +1,9 @@
 /** Refuses to start a program that lacks a version of a machine that the log needs. */
 import * as Effect from "effect/Effect"
 import type { Recovered, StorageError } from "../../Storage.ts"
-import * as EntryCommand from "../encoding/EntryCommand.ts"
 import { isFramed } from "../encoding/ValueCodec.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import * as EntryCommand from "../interface/EntryCommand.ts"
 import type { Service } from "../interface/MachineService.ts"
 import { type Versioned, versionedIn } from "../interface/UpgradeTargets.ts"
 import * as CommandLevels from "./CommandLevels.ts"

@@ -172,7 +172,7 @@ export class Freezer {
     for (let left = objectsMax; left > 0 && this.#waiting.length > 0; left--) {
       const old = this.#waiting.pop()
       const value = this.#waiting.pop() as object
-      // Remember only the objects that may have been met before, so that a restore needs no large set.
+      // Remember only objects that may have been met before, so that a restore needs no large set.
       const mayRepeat = ++this.#count > unrememberedMax && Object.isFrozen(value)
       if (mayRepeat && (this.#seen ??= new Set()).size === this.#seen.add(value).size) continue
       this.#freezeOne(value, old)

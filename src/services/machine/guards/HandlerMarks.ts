@@ -51,7 +51,7 @@ const shortKeywords: ReadonlySet<string> = new Set(["if", "in", "of", "do"])
 const stemOf = (text: string, isMinified: boolean): string =>
   isMinified && text.length <= 2 && !shortKeywords.has(text) ? "" : text.replace(/(?<=\w)\$\d+$/, "")
 
-/** Removes spaces, comments, semicolons, trailing commas, the kind of quotes and generated names. */
+/** Removes spaces, comments, optional punctuation, the kind of quotes and generated names. */
 export const normalized = (source: string): string => {
   const tokens = tokensOf(source)
   const isMinified = !tokens.some(({ isAfterSpace, text }) => isAfterSpace && /^[{=]/.test(text))

@@ -4,10 +4,11 @@
  * command, and snapshots keep them. A program with another mark stops when it meets that record.
  */
 import { StorageError } from "../../Storage.ts"
-import { listed } from "../../text/Wording.ts"
 import * as HandlerEntries from "../encoding/HandlerEntries.ts"
+import * as Reply from "../encoding/Reply.ts"
+import type { OwnHandlers } from "../interface/NodeHooks.ts"
 import type { VersionSchema } from "../interface/VersionSchemas.ts"
-import * as UpgradeAdvice from "../typed/UpgradeAdvice.ts"
+import * as UpgradeAdvice from "./UpgradeAdvice.ts"
 
 /** The marks of one version's handlers, by procedure. */
 export type OwnMarks = ReadonlyMap<string, {
@@ -42,7 +43,7 @@ const refusal = ({ marks, version }: HandlerEntries.Marks, own: Version, edited:
     reason: "Unsupported",
     path: "state machine",
     message: [
-      `the text of the ${handlers} ${listed(edited)} has changed since version ${version} of the machine began, `
+      `the text of the ${handlers} ${edited.join(", ")} has changed since version ${version} of the machine began, `
       + "so this program could compute other results for acknowledged commands. Nothing was changed.",
       "If every call that was possible before does the same (after a rename, with another bundler, or if the handler "
       + `only reads a new optional field), add this to ${options}, and keep the items that the list has:`,
@@ -73,11 +74,25 @@ export class HandlerRecord {
   }
 
   /** Returns the record that this program would write. */
-  ownRecord(version: number): HandlerEntries.Marks {
+  #ownRecord(version: number): HandlerEntries.Marks {
     const all = [...this.#versionOf(version)?.text.marks() ?? []].toSorted(([a], [b]) => a < b ? -1 : 1)
     // Prefer an earlier text, so that the former release still starts.
     const marks = Object.fromEntries(all.map(([tag, { own, same }]) => [tag, same[0] ?? own]))
     return { _tag: "Marks", version, marks }
+  }
+
+  own(machine: string, version: number): OwnHandlers {
+    const record = this.#ownRecord(version)
+    const prefix = `titan/handlers/${machine}/${version}/`
+    const entry = HandlerEntries.encode(record)
+    const announced = prefix + process.getBuiltinModule("node:crypto").hash("sha256", entry, "base64url").slice(0, 16)
+    const refusalBy = (servers: ReadonlyArray<string>): Uint8Array =>
+      Reply.tooNew({
+        servers,
+        message: `the leader has other handlers for version ${version} of the machine than ${servers.join(" ")}, `
+          + "and no command has run with them yet. Deploy one build to all servers"
+      })
+    return { version, entry, announced, isOther: (name) => name.startsWith(prefix) && name !== announced, refusalBy }
   }
 
   /** Tells how many of this program's handlers the log has recorded. */
@@ -103,7 +118,7 @@ export class HandlerRecord {
     const problem = this.problemWith({ ...entry, marks })
     if (problem !== undefined) throw problem
     this.#recorded = { ...entry, marks }
-    const isComplete = Object.keys(this.ownRecord(version).marks).every((tag) => Object.hasOwn(marks, tag))
+    const isComplete = Object.keys(this.#ownRecord(version).marks).every((tag) => Object.hasOwn(marks, tag))
     this.#completeVersion = isComplete ? version : 0
   }
 

@@ -14,7 +14,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import * as HandlerEntries from "../encoding/HandlerEntries.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { Part } from "../encoding/ReducerContent.ts"
-import { hashOf, mix } from "../typed/ResultSum.ts"
+import { hashOf, mix } from "./ResultSum.ts"
 
 const { Sum } = HandlerEntries
 

@@ -51,7 +51,7 @@ export interface Definition<S = unknown, C = unknown, R = unknown, Q = unknown, 
 /** Consecutive versions, the oldest first. */
 export type Chain = Arr.NonEmptyReadonlyArray<Definition>
 
-/** Returns the versions that clients may have, including amended ones that have left the program. */
+/** Returns the versions that clients may have, also amended ones that have left the program. */
 export const contractsOf = ([first, ...later]: Chain): Versions => [
   ...repeatedUpTo({ ...first, version: first.schemas[clientVersion] ?? first.version }, first.version),
   ...later

@@ -6,12 +6,14 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { findRefusingClock, hasOwnCode } from "../audit/ImpureSchemas.ts"
 import * as ConsumerEntries from "../encoding/ConsumerEntries.ts"
+import * as HandlerEntries from "../encoding/HandlerEntries.ts"
 import { isKeyed } from "../encoding/KeyEntries.ts"
 import { kindOf } from "../encoding/OwnEntryKinds.ts"
 import * as Reply from "../encoding/Reply.ts"
 import { isPositionQuery, positions } from "../encoding/SubscriptionMessages.ts"
 import type { MachineClock } from "../encoding/TimeEntries.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
+import { ResultSum } from "../guards/ResultSum.ts"
 import type { Admission, Inspection } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Delivery, HandlerHooks, NodeHooks } from "../interface/NodeHooks.ts"
@@ -29,7 +31,6 @@ import * as ServedSubscriptions from "../subscriptions/ServedSubscriptions.ts"
 import { versionSchemasOf } from "../typed/Contract.ts"
 import { type Chain, contractsOf } from "../typed/Definition.ts"
 import * as KeyChanges from "../typed/KeyChanges.ts"
-import { ResultSum } from "../typed/ResultSum.ts"
 import { KeyMatching } from "./KeyMatching.ts"
 import { RunningVersion } from "./RunningVersion.ts"
 
@@ -50,7 +51,9 @@ const handlersOf = (running: RunningVersion): HandlerHooks => ({
   enforce: () => void (running.handlers.isEnforced = running.current.held.audit === undefined),
   problemWith: (record) => running.handlers.problemWith(record),
   isEnforced: () => running.handlers.isEnforced,
-  ownRecord: (version) => running.handlers.ownRecord(version),
+  own: (machine, version) => running.handlers.own(machine, version),
+  encode: HandlerEntries.encode,
+  decode: HandlerEntries.decode,
   recorded: () => running.handlers.recorded(running.number),
   outcomes: running.outcomes
 })

@@ -9,7 +9,7 @@
 import * as Levels from "../../../domain/Levels.ts"
 import * as Log from "../../../domain/Log.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import { commandIn } from "../../machine/encoding/EntryCommand.ts"
+import { commandIn } from "../../machine/interface/EntryCommand.ts"
 import type { Status } from "../../status/NodeStatus.ts"
 import type { UpgradeHold } from "./UpgradeHold.ts"
 

@@ -6,10 +6,7 @@ import type { Proposal } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { LeaderState, NodeState } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
-import { handlersName, handlersPrefixOf } from "../../machine/compatibility/AnnouncedLayouts.ts"
-import * as HandlerEntries from "../../machine/encoding/HandlerEntries.ts"
-import * as Reply from "../../machine/encoding/Reply.ts"
-import type { HandlerHooks, Hosted } from "../../machine/interface/NodeHooks.ts"
+import type { HandlerHooks, Hosted, LoggedState, OwnHandlers } from "../../machine/interface/NodeHooks.ts"
 import { unnamed } from "../../status/StateComparison.ts"
 import * as Checksums from "../checksums/Checksums.ts"
 import type { FeatureLevels } from "../cluster/FeatureLevels.ts"
@@ -31,15 +28,9 @@ interface Parts extends Pick<NodeBase, "now" | "transport"> {
   readonly isFrozen: (entry: Uint8Array) => boolean
 }
 
-interface Own {
-  readonly version: number
-  readonly announced: string
-  readonly entry: Uint8Array
-}
-
 export class HandlerChecks implements Source {
   readonly #parts: Parts
-  #own: Own | undefined
+  #own: OwnHandlers | undefined
   #sumDueMs = Infinity
   /** The checksums of the state that this server has last offered, and last put into a batch. */
   #offeredState: string | undefined
@@ -51,22 +42,18 @@ export class HandlerChecks implements Source {
   }
 
   /** Returns this program's record of the running handlers, while the log lacks some of them. */
-  #unrecorded(state: LeaderState): Own | undefined {
+  #unrecorded(state: LeaderState): OwnHandlers | undefined {
     const { handlers, hosted, levels } = this.#parts
     if (handlers.recorded() === "All" || levels.titanLevel(state) < firstLevel.guardedHandlers) return undefined
     if (this.#appended.term === state.term && this.#appended.index > state.lastApplied) return undefined
     const version = hosted.machine.nodeHooks?.versions?.running() ?? 1
-    if (this.#own?.version === version) return this.#own
-    const record = handlers.ownRecord(version)
-    return this.#own = { version, announced: handlersName(hosted.name, record), entry: HandlerEntries.encode(record) }
+    return this.#own?.version === version ? this.#own : this.#own = handlers.own(hosted.name, version)
   }
 
   /** Returns the connected members that have other handlers. The record could stop them. */
-  #differing({ role }: LeaderState, { announced, version }: Own): ReadonlyArray<NodeId> {
-    const { handlers, hosted, transport } = this.#parts
+  #differing({ role }: LeaderState, { isOther }: OwnHandlers): ReadonlyArray<NodeId> {
+    const { handlers, transport } = this.#parts
     if (!handlers.isEnforced()) return []
-    const prefix = handlersPrefixOf(hosted.name, version)
-    const isOther = (name: string): boolean => name.startsWith(prefix) && name !== announced
     const all = transport.supportedMachines()
     return [...role.progress.keys()].filter((id) => Object.keys(all.get(id) ?? {}).some(isOther))
   }
@@ -76,7 +63,7 @@ export class HandlerChecks implements Source {
     return own === undefined || this.#differing(state, own).length > 0 ? undefined : own.entry
   }
 
-  #stateDue(): HandlerEntries.State | undefined {
+  #stateDue(): LoggedState | undefined {
     const { checksums, handlers, hosted } = this.#parts
     if (checksums === undefined || !handlers.isEnforced()) return undefined
     const { states } = checksums
@@ -87,7 +74,8 @@ export class HandlerChecks implements Source {
 
   /** Returns the entries that need no command: checksums, or the marks after a switch. */
   #ownEntries(state: LeaderState): ReadonlyArray<OwnEntry> {
-    const { handlers: { outcomes }, hosted, isFrozen, now } = this.#parts
+    const { handlers, hosted, isFrozen, now } = this.#parts
+    const { outcomes } = handlers
     if (outcomes.size === 0) return none
     this.#sumDueMs = outcomes.isDue ? Math.min(this.#sumDueMs, now() + sumPauseMs) : Infinity
     const marks = this.#marksDue(state)
@@ -96,7 +84,7 @@ export class HandlerChecks implements Source {
     const checksum = sums !== undefined || !outcomes.isDue ? this.#stateDue() : undefined
     if ((marks ?? sums ?? checksum) === undefined || hosted.isUndeclared()) return none
     this.#offeredState = checksum?.value ?? this.#toldState
-    return [marks, sums, checksum && HandlerEntries.encode(checksum)]
+    return [marks, sums, checksum && handlers.encode(checksum)]
       .flatMap((entry) => entry === undefined ? [] : [{ bytes: hosted.addressed(entry) }])
       .filter(({ bytes }) => !isFrozen(bytes))
   }
@@ -130,10 +118,6 @@ export class HandlerChecks implements Source {
     const { handlers, hosted } = this.#parts
     const own = handlers.recorded() === "None" ? this.#unrecorded(state) : undefined
     const servers = own === undefined || hosted.commandIn(command) === undefined ? none : this.#differing(state, own)
-    if (servers.length === 0) return undefined
-    const message = `the leader has other handlers for version ${own?.version} of the machine than ${
-      servers.join(" ")
-    }, and no command has run with them yet. Deploy one build to all servers`
-    return Reply.tooNew({ message, servers })
+    return servers.length === 0 ? undefined : own?.refusalBy(servers)
   }
 }

@@ -3,10 +3,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
-import { commandIn } from "../../machine/encoding/EntryCommand.ts"
-import * as HandlerEntries from "../../machine/encoding/HandlerEntries.ts"
+import { commandIn } from "../../machine/interface/EntryCommand.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
-import type { Hosted } from "../../machine/interface/NodeHooks.ts"
+import type { HandlerCheck, Hosted, LoggedState } from "../../machine/interface/NodeHooks.ts"
 import { comparable } from "../../machine/interface/StateHashing.ts"
 import type { StateMachine } from "../../StateMachine.ts"
 import { unnamed } from "../../status/StateComparison.ts"
@@ -25,10 +24,10 @@ export const enforce = Effect.fnUntraced(function*(machine: Machine): Effect.fn.
   for (const hosted of hostedBy(machine).all) hosted.machine.nodeHooks?.handlers?.enforce()
 })
 
-const checkIn = (hosted: Hosted, entry: Entry): HandlerEntries.Entry | undefined => {
+const checkIn = (hosted: Hosted, entry: Entry): HandlerCheck | undefined => {
   const bytes = commandIn(entry)
   const command = bytes && hosted.commandIn(bytes)
-  return command && HandlerEntries.decode(command)
+  return command && hosted.machine.nodeHooks?.handlers?.decode(command)
 }
 
 /** Checks the records after the snapshot, so that a refused server has applied none of the log. */
@@ -52,7 +51,7 @@ const differing = (name: string, what: string): StorageError =>
     reason: "Unsupported",
     path: "state machine",
     message: `the state machine${name && ` ${name}`} computes ${what} `
-      + "than the archived cluster did, so a handler, or a function that it calls, has probably changed. "
+      + "than the original cluster did, so a handler, or a function that it calls, has probably changed. "
       + "Nothing was changed. Start the release that ran at that time. To accept the difference, which may undo "
       + "acknowledged commands, start all servers once with --accept-replay (acceptReplay, TITAN_ACCEPT_REPLAY=true)"
   })
@@ -72,7 +71,7 @@ export interface StateCheck {
   readonly run: Effect.Effect<void, StorageError>
 }
 
-const compareState = Effect.fnUntraced(function*(machine: Machine, name: string, told: HandlerEntries.State) {
+const compareState = Effect.fnUntraced(function*(machine: Machine, name: string, told: LoggedState) {
   const { stateHashing } = machine
   const own = name || unnamed
   // Healthy programs may differ in these cases (`CheckedReplay.ts`).
@@ -89,7 +88,7 @@ export const findStateChecks = Effect.fnUntraced(function*(
   entries: Stream.Stream<ReadonlyArray<Entry>, StorageError>
 ): Effect.fn.Return<ReadonlyArray<StateCheck>, StorageError> {
   const checked = hostedBy(machine).all.filter((one) => one.machine.nodeHooks?.handlers !== undefined)
-  const last = new Map<string, HandlerEntries.State>()
+  const last = new Map<string, LoggedState>()
   const note = (entry: Entry): void => {
     for (const hosted of checked) {
       const check = checkIn(hosted, entry)

@@ -9,10 +9,10 @@ import type { Announcement } from "../../machine/compatibility/AnnouncedLayouts.
 import * as SharedParts from "../../machine/compatibility/SharedParts.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
+import * as UpgradeAdvice from "../../machine/guards/UpgradeAdvice.ts"
 import { hostedBy, newestOf } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import { announcedName, type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
-import * as UpgradeAdvice from "../../machine/typed/UpgradeAdvice.ts"
 import type { StorageError } from "../../Storage.ts"
 import type { NodeBase } from "../NodePart.ts"
 

@@ -16,6 +16,7 @@ import * as ClientHttp from "../../../../src/layers/client-protocol/ClientHttp.t
 import { PeerInbox } from "../../../../src/layers/peer/connections/PeerInbox.ts"
 import * as TransportHttp from "../../../../src/layers/peer/TransportHttp.ts"
 import * as StorageMemory from "../../../../src/layers/storage/StorageMemory.ts"
+import * as EditedHandlers from "../../../../src/services/node/recovery/EditedHandlers.ts"
 import * as RaftNode from "../../../../src/services/RaftNode.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import * as Readiness from "../../../../src/services/status/Readiness.ts"
@@ -293,5 +294,6 @@ describe("a new cluster", () => {
       yield* leads(later)
       yield* Effect.forkChild(CounterOfLater.on(later.node).propose({ factor: 2 }))
       for (const one of old) yield* until(one, ({ isStopped }) => isStopped)
-    }))
+      // The leader would otherwise refuse the command, because its `apply` has another text.
+    }).pipe(Effect.provideService(EditedHandlers.AreRefused, false)))
 })

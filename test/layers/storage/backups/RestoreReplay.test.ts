@@ -17,6 +17,7 @@ import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { summarize } from "../../../../src/layers/kv/store/Summary.ts"
 import * as LostQuorum from "../../../../src/layers/storage/backups/LostQuorum.ts"
 import * as Restore from "../../../../src/layers/storage/backups/Restore.ts"
+import * as EditedHandlers from "../../../../src/services/node/recovery/EditedHandlers.ts"
 import type { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
@@ -172,7 +173,9 @@ describe("a replay", () => {
         const base = yield* cluster.backup
         yield* Total.on(cluster.client, name).propose(20)
         const directory = yield* restored(cluster.upTo(base), { levelMin: 0 })
-        const error = yield* Effect.flip(open(directory, of(Changed)))
+        const error = yield* Effect.flip(open(directory, of(Changed))).pipe(
+          Effect.provideService(EditedHandlers.AreRefused, false)
+        )
         assert.match(error.message, /^the replay of the restored entries stopped.*the command of entry \d+/)
         assertAdvice(error.message)
         assert.strictEqual(yield* Total.on((yield* open(directory, of(Total))).client, name).read(), 121)

@@ -20,8 +20,6 @@ import { quietly } from "../../../layers/storageDirectory.ts"
 class Account extends Schema.Class<Account>("Account")({ owner: Schema.String, balance: Schema.Finite }) {}
 
 const schemas = { command: Schema.Int, query: Schema.Void, answer: Schema.Void }
-const Names = Schema.Struct({ names: Schema.mutable(Schema.Array(Schema.String)) })
-type Names = typeof Names.Type
 
 const half = "👍".slice(0, 1)
 
@@ -74,10 +72,10 @@ const machines = {
   "a state that apply modified": StateMachine.make({
     ...schemas,
     result: Schema.Void,
-    state: Names,
-    initial: { names: [] },
-    apply: (state: Names) => {
-      state.names.push("ada")
+    state: Schema.Uint8Array,
+    initial: new Uint8Array(1),
+    apply: (state) => {
+      state.fill(7)
       return { state, result: undefined }
     },
     respond: () => undefined
@@ -85,10 +83,10 @@ const machines = {
   "a state that apply modified before it threw": StateMachine.make({
     ...schemas,
     result: Schema.Void,
-    state: Names,
-    initial: { names: [] },
-    apply: (state: Names) => {
-      state.names.push("ada")
+    state: Schema.Uint8Array,
+    initial: new Uint8Array(1),
+    apply: (state) => {
+      state.fill(7)
       throw new Error("no such account")
     },
     respond: () => undefined

@@ -1,5 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
-import { Context, Effect, Layer, Result, Schema } from "effect"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
 import {
   Configuration,
   KeyValueStore,
@@ -28,7 +32,7 @@ describe.each([
   { alone: true, isPlanned: true },
   { alone: false, isPlanned: false }
 ])("a machine with alone: $alone, after a stop with isPlanned: $isPlanned", ({ alone, isPlanned }) => {
-  /** Returns a function that starts a release on one disk, deposits, and returns the balance or the refusal. */
+  /** Its result starts a release on one disk, deposits, and returns the balance or the refusal. */
   const server = () => {
     const storage = StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) })
     return (machine: { readonly layer: Live["layer"] }, cents?: number) =>

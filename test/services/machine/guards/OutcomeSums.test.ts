@@ -4,9 +4,9 @@ import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as Machine from "../../../../src/services/Machine.ts"
-import { commandIn } from "../../../../src/services/machine/encoding/EntryCommand.ts"
 import * as HandlerEntries from "../../../../src/services/machine/encoding/HandlerEntries.ts"
 import { OutcomeSums } from "../../../../src/services/machine/guards/OutcomeSums.ts"
+import { commandIn } from "../../../../src/services/machine/interface/EntryCommand.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { firstLevel } from "../../../../src/support/Features.ts"
 import type { TestCluster } from "../../../../src/testing/TestCluster.ts"
@@ -156,7 +156,8 @@ describe("the sums of two servers", () => {
   })
 
   it("are not compared if their schemas differ", () => {
-    const [leader, follower] = [new OutcomeSums(), new OutcomeSums()]
+    const leader = new OutcomeSums()
+    const follower = new OutcomeSums()
     run(leader, 1)
     run(follower, 2, "b")
     follower.apply(entryOf(leader), 5)

@@ -1,6 +1,7 @@
 /** A ledger, and releases of it whose handler, or a function that it calls, was edited. */
-import { Result, Schema } from "effect"
-import { Rpc } from "effect/rpc"
+import * as Result from "effect/Result"
+import * as Rpc from "effect/rpc/Rpc"
+import * as Schema from "effect/Schema"
 import { Machine } from "../../../../src/index.ts"
 
 export const procedures = {

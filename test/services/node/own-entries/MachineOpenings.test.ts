@@ -65,7 +65,7 @@ describe("a command right after an election between two versions of a machine", 
       assert.strictEqual(yield* whileTimePasses(orders.propose({ add: 2 })), 3)
       const requests = (cluster.disks.get("n2")?.durable().entries ?? []).flatMap(({ payload }) => {
         if (!("bytes" in payload) || !NamedRequests.isNamed(payload.bytes)) return []
-        if (!NamedRequests.isOpening(payload.bytes)) return "command"
+        if (!NamedRequests.isOpening(payload.bytes)) return payload._tag === "SessionCommand" ? "command" : []
         return JSON.stringify(NamedRequests.decodeOpening(payload.bytes).command).includes("LessThan") ? "new" : "old"
       })
       assert.deepStrictEqual(requests, ["old", "command", "new", "old", "command"])

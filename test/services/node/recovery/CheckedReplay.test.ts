@@ -81,7 +81,7 @@ describe.each([undefined, "ledger"])("after a crash of a machine with the name %
     simulated(function*() {
       const { image, restart } = yield* crashed([100, "snapshot", 30])
       const before = image()
-      assert.match(yield* restart({ fee: 1 }), /computes a different state .*StateMachine\.upgrade/)
+      assert.match(yield* restart({ fee: 1 }), /computes a different state .*next version/)
       assert.match(yield* restart({ receipt: "paid", state: widerState }), /computes different results/)
       assert.strictEqual(image(), before)
       assert.strictEqual(yield* restart({}, [5]), "135")

@@ -95,7 +95,7 @@ it.effect("commands that add much lower the limit before the next measurement", 
     yield* Fiber.joinAll(yield* burst(40, MiB))
     const before = yield* lastIndex
     yield* Effect.andThen(burst(40), Effect.yieldNow)
-    assert.strictEqual((yield* lastIndex) - before, 8)
+    assert.strictEqual((yield* lastIndex) - before, timeEntries + 8)
   }))
 
 it.effect("the limit falls with the free memory, but a full server keeps a few places", () =>

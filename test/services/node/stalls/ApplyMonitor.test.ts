@@ -216,8 +216,8 @@ describe("the log of a server whose state machine has stalled", () => {
       takes(cluster, never)
       yield* proposed(cluster, "n1", "a")
       yield* TestClock.adjust("3 seconds")
-      // The first command comes with the declaration of its schema.
-      const at = `${lastApplied + 1}..${lastApplied + 2}`
+      // The first command comes with the declaration of its schema, its handlers and the time.
+      const at = `${lastApplied + 1}..${lastApplied + 4}`
       // The leader looks with each heartbeat: 5 ms after the command, and then every 50 ms.
       assert.deepStrictEqual(lines, [`${at} 605`, `${at} 1255`, `${at} 2555`])
     }).pipe(Effect.provide(Logger.layer([logger])))

@@ -134,6 +134,7 @@ describe("a follower with a hung disk", () => {
       const metrics = yield* Effect.provideService(Metrics.text(), RaftNode, cluster.node(leader))
       assert.include(metrics, "\ntitan_raft_failures_tolerated 0\n")
       assert.lengthOf(lines.filter((line) => line.startsWith("the disk has not finished")), 2)
+      slowOnly(cluster, [], 0)
       yield* TestClock.adjust(1500)
       assert.strictEqual(failuresTolerated(yield* survey(cluster)), 1)
     }).pipe(Effect.provide(Logger.layer([logger])))

@@ -7,11 +7,11 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { unordered } from "../encoding/StateEncoding.ts"
+import type { OutcomeSums } from "../guards/OutcomeSums.ts"
+import { hashOf } from "../guards/ResultSum.ts"
 import { tagOf } from "../keys/KeyedCommands.ts"
 import { make as makeContent, type StateContent } from "../state/StateContent.ts"
-import { tagIn } from "../typed/KeyChanges.ts"
-import { hashOf } from "../typed/ResultSum.ts"
-import type { OutcomeSums } from "./OutcomeSums.ts"
+import { tagIn } from "./KeyChanges.ts"
 
 /** Adds a value, whose encoded form is `bytes`. */
 export type OutcomeForm = (sums: OutcomeSums, value: unknown, bytes: Uint8Array) => void
