@@ -298,6 +298,8 @@ const versionsOf = (options: UntypedOptions, schemas: Schemas = schemasOf(option
   return [...all, Contracts.following(Arr.lastNonEmpty(all), own, conversionsOf(options))]
 }
 
+type AnyMachine = StateMachine.Machine<unknown, unknown, unknown, unknown, unknown>
+
 /** The arguments of `implement`, which `amend` passes again. */
 interface Implemented {
   readonly options: AnyOptions<unknown>
@@ -305,7 +307,7 @@ interface Implemented {
 }
 
 interface Kept extends Implemented {
-  readonly again: (options: AnyOptions<unknown>, handlers: object) => object
+  readonly again: (options: AnyOptions<unknown>, handlers: object) => AnyMachine
 }
 
 const implemented = Symbol.for("titan/Implemented")
@@ -315,7 +317,7 @@ const implement = (
   schemas: Schemas,
   given: Implemented,
   callee: (...given: Array<never>) => unknown
-): object => {
+): AnyMachine => {
   const { name, "~versions": { options: { commands, queries } } } = definition
   const { handlers, options } = given
   const rules = rulesOf([...commands.map(Procedures.plain), ...queries], options, handlers)
@@ -336,7 +338,8 @@ const implement = (
     version
   })
   const again: Kept["again"] = (options, handlers) => implement(definition, schemas, { options, handlers }, amend)
-  return { ...machine, definition, [implemented]: { ...given, again } satisfies Kept }
+  const own = { definition, [implemented]: { ...given, again } satisfies Kept }
+  return { ...machine as AnyMachine, ...own }
 }
 
 const define = (shared: Shared): Untyped => {
@@ -375,15 +378,11 @@ const define = (shared: Shared): Untyped => {
         Effect.flatMap(client, (own) => Consumers.fork(own, { ...given, name: consumer, handler }))
       )
     },
-    implement: (given) =>
-      function withHandlers(handlers): never {
-        return implement(
-          definition,
-          schemas,
-          { options: given as AnyOptions<unknown>, handlers },
-          withHandlers
-        ) as never
-      }
+    implement: <S>(given: ImplementOptions<S, Procedure, Procedure>) => {
+      const withHandlers = (handlers: object): AnyMachine =>
+        implement(definition, schemas, { options: given as AnyOptions<unknown>, handlers }, withHandlers)
+      return withHandlers as (handlers: unknown) => Implementation<unknown, S, Procedure, Procedure, unknown>
+    }
   }
   return definition
 }
@@ -579,9 +578,8 @@ export const amend = <Id, S, C extends Procedure, Q extends Procedure, E>(
   )
   const version = Arr.lastNonEmpty(chainOf(previous)).version + 1
   const next = before.again({ ...before.options, version }, all)
-  // The casts restore the type parameters, which an amendment doesn't change.
-  const joined = StateMachine.upgrade(previous, next as typeof previous, ...[] as never)
-  return { ...next, ...joined } as typeof previous
+  // The casts drop and restore the type parameters, which an amendment doesn't change.
+  return { ...next, ...StateMachine.upgrade(previous as AnyMachine, next) } as typeof previous
 }
 
 /**

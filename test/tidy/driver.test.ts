@@ -11,7 +11,6 @@ const listed = [
   "apply/EntryBatch.ts",
   "checksums/Checksums.ts",
   "cluster/FeatureLevels.ts",
-  "cluster/Founding.ts",
   "cluster/Leadership.ts",
   "comparisons/ComparisonVerdict.ts",
   "comparisons/OwnVerdict.ts",

@@ -140,7 +140,7 @@ it.effect("the simulation of a service audits its machines", () =>
           request: () => Effect.flatMap(RaftClient, (client) => PlainMachine.on(client, "times").propose(null)),
           rules: { holds: () => true }
         },
-        { seeds: 1, size: 1, kinds: [] }
+        { seeds: 1, size: 3, kinds: [] }
       )
     )
     assert.include(message, "apply has returned different outcomes")
