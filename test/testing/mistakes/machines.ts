@@ -5,19 +5,6 @@ import * as Simulation from "../../../src/testing/Simulation.ts"
 
 type Seeds = Pick<Simulation.CheckOptions, "firstSeed" | "seeds">
 
-/** Only the day is stored, so servers agree unless one replays its log tomorrow. */
-const dailyVisits = (isRight: boolean, options: Seeds) => {
-  const visits = {
-    initial: {} as Record<string, number>,
-    usesTime: isRight,
-    apply(days: Record<string, number>, count: number, at: { readonly index: number; readonly timeMs?: number }) {
-      const day = (isRight ? new Date(at.timeMs ?? 0) : new Date()).toISOString().slice(0, 10)
-      days[day] = (days[day] ?? 0) + count
-    }
-  }
-  return Simulation.check(visits, { command: (draws) => draws.between(1, 9), query: () => null }, options)
-}
-
 /** One order in ten thousand is free. */
 const luckyOrders = (isRight: boolean, options: Seeds) => {
   const Revenue = StateMachine.reducer({
@@ -53,7 +40,6 @@ const refunds = (isRight: boolean, options: Seeds) => {
 const property = /are pure/
 
 export const mistakes = [
-  { name: "a clock in apply", seed: 1, property, check: dailyVisits },
   { name: "random numbers in apply", seed: 1, property, check: luckyOrders },
   { name: "a mutation in apply", seed: 2, property, check: refunds }
 ]

@@ -104,7 +104,7 @@ interface Call<S> {
 export class Audit<S, R> {
   readonly #state: Codec<S>
   readonly #result: Codec<R>
-  readonly #report: (problem: string) => void
+  readonly #report: (problem: string, invariant?: string) => void
   readonly #budgets = { commands: new Budget(), queries: new Budget() }
   readonly #known: KnownOutcomes
   readonly #hasOwnCode: boolean
@@ -112,7 +112,7 @@ export class Audit<S, R> {
 
   constructor(
     codecs: { readonly state: Codec<S>; readonly result: Codec<R>; readonly hasOwnCode: boolean },
-    report: (problem: string) => void,
+    report: (problem: string, invariant?: string) => void,
     known: KnownOutcomes
   ) {
     this.#known = known
@@ -141,6 +141,14 @@ export class Audit<S, R> {
         ?? (before && this.#disagreement(before, outcome, call))
     if (problem !== undefined) this.#problem = `${problem}\ncommand: ${shown(call.command)}`
     return Result.getOrThrow(outcome)
+  }
+
+  /**
+   * Reports a command that a guard has failed, because a test with random commands would overlook
+   * it. Naming an invariant keeps the server running, as in production.
+   */
+  refused(problem: string, command: unknown): void {
+    this.#report(`${problem}\ncommand: ${shown(command)}`, "the handlers of a state machine are pure")
   }
 
   /**

@@ -16,6 +16,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
 import { isSorted, SortedMap } from "../sorted/SortedTree.ts"
+import { GuardError } from "./HandlerGlobals.ts"
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -62,7 +63,7 @@ const quickMethods: PropertyDescriptorMap = {
 }
 
 const refuse = (): never => {
-  throw new TypeError("a handler must not change a Map or a Set of the state; change a copy, as in new Map(old)")
+  throw new GuardError("a handler must not change a Map or a Set of the state; change a copy, as in new Map(old)")
 }
 
 /** `Object.freeze` doesn't protect the entries of a `Map` or `Set`, so these hide its methods. */

@@ -28,6 +28,9 @@ let called: string | undefined
 let refusal: TypeError | undefined
 let isRepeated = false
 
+/** The error of a handler that has done what a guard forbids. */
+export class GuardError extends TypeError {}
+
 export const refusalOf = (name: string): string =>
   `a command's handler must not call ${name}, because every server runs it: ${
     name === "fetch"
@@ -39,7 +42,7 @@ const refusedLater: ReadonlySet<string> = new Set(["fetch", "Math.random", "cryp
 
 /** The stack of the error begins with the code that has called `callee`, which the log shows. */
 const errorOf = (name: string, callee: Callee): TypeError => {
-  const error = new TypeError(refusalOf(name))
+  const error = new GuardError(refusalOf(name))
   Error.captureStackTrace(error, callee)
   return error
 }
@@ -120,7 +123,7 @@ const wrap = (holder: object, name: string, inHandler: (given: Array<unknown>, c
 
 const zoned = ([zone]: Array<unknown>): Temporal.ZonedDateTime => {
   if (zone !== undefined) return Temporal.Instant.fromEpochMilliseconds(timeMs).toZonedDateTimeISO(zone as string)
-  throw new TypeError("a command's handler must name a time zone, such as \"UTC\", because servers may have others")
+  throw new GuardError("a command's handler must name a time zone, such as \"UTC\", because servers may have others")
 }
 
 const temporalNow: Readonly<Record<string, (given: Array<unknown>) => unknown>> = {

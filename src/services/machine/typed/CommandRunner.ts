@@ -305,6 +305,7 @@ export class CommandRunner<S, C, R> {
       const described = describeUnfit(command.value, unencoded, cause)
       const logged = guardsHandlers ? withAdvice(described) : described
       failures.push({ index, message: logged, cause })
+      if (logged !== described || cause instanceof HandlerGlobals.GuardError) this.audit?.refused(logged, command.value)
       const message = this.rules.namesUnfitResults ? logged : Reply.describe(cause)
       const reply = Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
       this.runs?.push(this.#runOf(bytes, at, { before, command: command.value, reply, outcome: { error: message } }))

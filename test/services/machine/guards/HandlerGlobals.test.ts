@@ -123,10 +123,11 @@ describe("in a cluster", () => {
   it.effect.each(["typed", "plain"])(
     "a %s machine has the time and timers, and no random values",
     (name) =>
-      inCluster({ machines: { typed, plain: PlainMachine.make(plain) } }, function*({ client }) {
+      inCluster({ machines: { typed, plain: PlainMachine.make(plain) } }, function*({ client, takeViolation }) {
         const machine = name === "typed" ? typed.on(client, name) : PlainMachine.on(client, name, plain) as never
         assert.include((yield* Effect.flip(machine.propose("random"))).message, "must not call crypto.randomUUID")
         assert.strictEqual(yield* machine.propose("later"), 0)
+        assert.strictEqual((yield* takeViolation)?.property, "the handlers of a state machine are pure")
         yield* Effect.sleep(1000)
         assert.strictEqual(yield* machine.read(), 2)
       })()
