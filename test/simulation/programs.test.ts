@@ -83,8 +83,7 @@ describeWith(["the git history"], "programs of releases and of this version", ()
     const options = await Programs.withReleasedQueues()
     assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
     // The places of jobs have a number that counts in the whole process.
-    const traceOf = (seed: number) =>
-      Programs.runSeed(seed, options, true).trace.join("\n").replaceAll(/-\d{6}\b/g, "")
+    const traceOf = (seed: number) => Programs.runSeed(seed, options, true).trace.join("\n").replaceAll(/-\d{6}\b/g, "")
     for (const seed of [1, 2, 3]) assert.strictEqual(traceOf(seed), traceOf(seed))
   })
 })
