@@ -80,13 +80,18 @@ const isObject = (value: unknown): value is Fields => typeof value === "object" 
 
 /** Calls `each` for the items that `old` lacks, unless they have moved by more than one place. */
 const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A, old: A) => void): void => {
-  for (let i = 0, at = 0; i < next.length; i++) {
+  for (let i = 0, at = 0, misses = 0; i < next.length; i++) {
     const item = next[i] as A
     // `Object.is` compares the pointers first, while `===` fetches each item from memory.
     if (at < old.length && Object.is(item, old[at])) at++
     else if (i < old.length && Object.is(item, old[i])) at = i + 1
     else if (at + 1 < old.length && Object.is(item, old[at + 1])) at += 2
-    else each(item, old[at] as A)
+    else {
+      // A B-tree moves entries between neighbours, so several items in a row may have changed.
+      each(item, old[at + misses++] as A)
+      continue
+    }
+    misses = 0
   }
 }
 
