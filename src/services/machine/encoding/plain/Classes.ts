@@ -7,7 +7,10 @@
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as SchemaTransformation from "effect/SchemaTransformation"
-import { type Check, type Coder, declined } from "./Parts.ts"
+import { type Coder, declined } from "./Parts.ts"
+import { js } from "./Source.ts"
+
+type Check = (value: unknown) => boolean
 
 export interface Class {
   readonly struct: SchemaAST.Objects
@@ -30,6 +33,11 @@ export const classOf = (ast: SchemaAST.AST): Class | undefined => {
   return { struct: to, isInstance: isConstructed, make: transformation.decode.transform }
 }
 
+let pendings = 0
+
+/** Returns a number that changes with each `Pending`. A value without any needs no `construct`. */
+export const pendingCount = (): number => pendings
+
 /** Stands in for an instance in a decoded value, until its constructor may run. */
 class Pending {
   readonly of: Class
@@ -38,16 +46,13 @@ class Pending {
   constructor(of: Class, fields: object) {
     this.of = of
     this.fields = fields
+    pendings = pendings + 1 | 0
   }
 }
 
 export const instance = (of: Class, { read, write }: Coder): Coder => ({
-  write: (writer, value) => of.isInstance(value) && write(writer, value),
-  read: (reader, end) => {
-    const fields = read(reader, end)
-    reader.hasInstances = true
-    return fields === declined ? declined : new Pending(of, fields as object)
-  }
+  write: js`if (!${of.isInstance}(value)) return -1; ${write}`,
+  read: js`${read} value = new ${Pending}(${of}, value);`
 })
 
 /** Replaces each `Pending` with its instance, in the order in which Effect would construct them. */

@@ -1,6 +1,6 @@
 /**
- * Writes and reads values as Effect's SchemaBinary does, for the fast codec of simple (*plain*)
- * schemas in `PlainCodec.ts`. A *part* is the coder for one type, such as text or a struct.
+ * Returns the source that writes and reads values as Effect's SchemaBinary does. A *part* is the
+ * source for one type, such as text or a struct.
  *
  * ```
  * struct = field …                                      ordered by the hashes of the names
@@ -13,8 +13,8 @@
  */
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
-import { isObject } from "effect/Predicate"
-import type { Reader, Writer } from "./Cursor.ts"
+import * as Scalars from "./Scalars.ts"
+import { type Code, evaluate, joined, js } from "./Source.ts"
 
 /**
  * Returned for a value or for bytes that this codec doesn't handle. The caller then uses Effect's
@@ -39,142 +39,173 @@ export const kinds = {
   option: 12
 }
 
+/** Statements that use the variables `bytes`, `at` and `value`, and move `at` past the value. */
 export interface Coder {
-  /** Returns false if this codec doesn't handle the value (see `declined`). */
-  readonly write: (writer: Writer, value: unknown) => boolean
-  /** Reads a value that must not extend past `end`. The caller checks where the value ended. */
-  readonly read: (reader: Reader, end: number) => unknown
+  /** Writes `value`, and may overwrite that variable. Returns -1 to decline. */
+  readonly write: Code
+  /** Sets `value`, or returns `declined`. The caller checks that `at` has not passed `end`. */
+  readonly read: Code
 }
 
 export interface Part extends Coder {
   readonly kind: number
-  /** Writes the value as a field of a struct, and returns which of `forms` it has used. */
-  readonly writeField: (writer: Writer, value: unknown) => number | typeof declined
-  readonly readField: (reader: Reader, form: number, end: number) => unknown
+  /** The coder for a field of a struct. The variable `form` says which of `forms` it has. */
+  readonly field: Coder
 }
 
-export type Check = (value: unknown) => boolean
+/** A compiled coder. Both functions may also throw to decline. */
+export interface Functions {
+  /** Returns the end of the value, or -1. */
+  readonly write: (bytes: Uint8Array, at: number, value: unknown) => number
+  /** Returns the value that fills the range, or `declined`. */
+  readonly read: (bytes: Uint8Array, at: number, end: number) => unknown
+}
 
-/** Returns a part whose value is preceded by its length when it is a field of a struct. */
-export const sized = (kind: number, write: Part["write"], read: Part["read"]): Part => ({
-  kind,
-  write,
-  read,
-  writeField: (writer, value) => {
-    const place = writer.beginSized()
-    if (!write(writer, value)) return declined
-    writer.endSized(place)
-    return forms.sized
-  },
-  readField: (reader, form, outerEnd) => {
-    const end = reader.varint() + reader.at
-    const value = form === forms.sized && end <= outerEnd ? read(reader, end) : declined
-    return reader.at === end ? value : declined
+export const functionsOf = ({ read, write }: Coder): Functions =>
+  evaluate(js`{
+    write(bytes, at, value) { ${write}; return at },
+    read(bytes, at, end) { let value; ${read}; return at === end ? value : ${declined} }
+  }`)
+
+/** Returns functions that are generated when one of them is first called. */
+export const lazily = (coder: () => Coder): Functions => {
+  const generate = (): Functions => Object.assign(functions, functionsOf(coder()))
+  const functions: Functions = {
+    write: (bytes, at, value) => generate().write(bytes, at, value),
+    read: (bytes, at, end) => generate().read(bytes, at, end)
   }
+  return functions
+}
+
+/** Returns a coder that calls two functions. Its value extends to `end`. */
+export const calling = ({ read, write }: Record<keyof Functions, unknown>): Coder => ({
+  write: js`if ((at = ${write}(bytes, at, value)) < 0) return -1;`,
+  read: js`if ((value = ${read}(bytes, at, end)) === ${declined}) return ${declined}; at = end;`
 })
 
-export const declining: Part = sized(kinds.none, () => false, () => declined)
+/** Reads a varint into the new variable `code`. */
+export const readCode: Code = js`
+  let code = bytes[at];
+  if (code < 0x80) at++;
+  else if ((code = ${Scalars.readVarint}(bytes, at)) < 0) return ${declined};
+  else at = ${Scalars.varintEnd}(bytes, at);`
 
-export const constant = (kind: number, only: null | undefined): Part =>
-  sized(kind, (_, value) => value === only, () => only)
+/** Runs `read` for a value that must end exactly at `stop`. */
+const readUntil = (stop: Code, read: Code): Code => js`{
+    const stop = ${stop};
+    if (stop > end) return ${declined};
+    { const end = stop; ${read} }
+    if (at !== stop) return ${declined};
+  }`
 
-export const string = (passes: Check): Part =>
-  sized(
-    kinds.string,
-    (writer, value) => typeof value === "string" && writer.text(value) && passes(value),
-    (reader, end) => {
-      const value = reader.text(end)
-      return passes(value) ? value : declined
-    }
-  )
+/**
+ * Returns a coder that writes a value's length, multiplied by `factor`, before the value. A factor
+ * of 2 leaves the lowest bit free, which rows use to mark a back reference.
+ */
+export const withLength = ({ read, write }: Coder, factor: 1 | 2 = 1): Coder => ({
+  write: js`{
+    const place = at++;
+    ${write}
+    const code = (at - place - 1) * ${factor};
+    if (code < 0x80) bytes[place] = code;
+    else at = ${Scalars.writeLength}(bytes, place, at, code);
+  }`,
+  read: js`{
+    ${readCode}
+    ${factor === 1 ? js`` : js`if (code & 1) return ${declined}; code /= 2;`}
+    ${readUntil(js`at + code`, read)}
+  }`
+})
 
-export const boolean = (passes: Check): Part => {
-  const fromBit = (bit: number): unknown => (bit === 0 || bit === 1) && passes(bit === 1) ? bit === 1 : declined
+/** Returns a part whose value is preceded by its length when it is a field of a struct. */
+export const sized = (kind: number, { read, write }: Coder): Part => {
+  const field = withLength({ read, write })
   return {
-    kind: kinds.boolean,
-    write: (writer, value) => {
-      writer.byte(value === true ? 1 : 0)
-      return typeof value === "boolean" && passes(value)
-    },
-    read: (reader) => fromBit(reader.byte()),
-    writeField: (_, value) => typeof value === "boolean" && passes(value) ? forms.false + Number(value) : declined,
-    readField: (_, form) => fromBit(form - forms.false)
+    kind,
+    write,
+    read,
+    field: { write: field.write, read: js`if (form !== ${forms.sized}) return ${declined}; ${field.read}` }
   }
-}
-
-const powersOfTen = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8]
-
-const isFraction = (value: number): boolean => Number.isFinite(value) && !Number.isInteger(value)
-
-export const powerOfTen = (places: number): number => powersOfTen[places] ?? NaN
-
-/** Returns the decimal places of a number, or -1 if it has too many digits. */
-export const placesOf = (value: number): number => {
-  for (let places = 0; places < powersOfTen.length; places++) {
-    const digits = Math.round(value * powerOfTen(places))
-    if (Math.abs(digits) < 2 ** 41 && digits / powerOfTen(places) === value) return places
-  }
-  return -1
-}
-
-const writeFraction = (writer: Writer, value: number): number => {
-  const places = placesOf(value)
-  if (places === -1) {
-    writer.float(value)
-    return forms.float
-  }
-  writer.signed(Math.round(value * powerOfTen(places)))
-  writer.byte(places)
-  return forms.decimal
 }
 
 /**
- * Returns the part for a number. `isBare` is true if its schema has no checks. An integer beyond 48
- * bits is then written as a float. With checks, Effect may choose other bytes for such an integer,
- * so it is declined.
+ * Like `sized`, but gives the coder functions of its own. That keeps functions short enough for V8
+ * to optimize, and all uses of a schema share them.
  */
-export const number = (passes: Check, isBare = false): Part => {
-  const isLarge = (value: number): boolean => isBare && Number.isInteger(value) && Math.abs(value) >= 2 ** 48
-  const integer = (value: number): unknown => Number.isInteger(value) && passes(value) ? value : declined
-  const fraction = (value: number): unknown => isFraction(value) && passes(value) ? value : declined
-  const float = (value: number): unknown => isLarge(value) ? value : fraction(value)
-  const decimal = (digits: number, places: number): unknown => fraction(digits / powerOfTen(places))
-  const writeField: Part["writeField"] = (writer, value) => {
-    if (typeof value !== "number" || !passes(value)) return declined
-    if (isFraction(value) || isLarge(value)) return writeFraction(writer, value)
-    if (Number.isNaN(value) || Math.abs(value) >= 2 ** 48 || Object.is(value, -0)) return declined
-    writer.signed(value)
-    return forms.integer
-  }
+export const compiled = (kind: number, coder: Coder): Part => sized(kind, calling(functionsOf(coder)))
+
+/** Returns a coder that declines a valid `value` unless all `conditions` hold. */
+export const checking = ({ read, write }: Coder, conditions: ReadonlyArray<Code>): Coder => {
+  if (conditions.length === 0) return { read, write }
+  const passes = joined(conditions, " && ")
   return {
-    kind: kinds.number,
-    write: (writer, value) => writeField(writer, value) !== declined,
-    read: (reader, end) => {
-      if (end - reader.at === 8) return float(reader.float())
-      const digits = reader.signed()
-      return reader.at === end ? integer(digits) : decimal(digits, reader.byte())
-    },
-    writeField,
-    readField: (reader, form) => {
-      if (form === forms.integer) return integer(reader.signed())
-      if (form === forms.decimal) return decimal(reader.signed(), reader.byte())
-      return form === forms.float ? float(reader.float()) : declined
-    }
+    write: js`{ const whole = value; ${write} value = whole; if (!(${passes})) return -1; }`,
+    read: js`${read} if (!(${passes})) return ${declined};`
   }
 }
 
-/** Returns true for the milliseconds that a `Date` can hold. */
-const isTime = (ms: number): boolean => Number.isInteger(ms) && Math.abs(ms) <= 8.64e15
+export const checked = (part: Part, conditions: ReadonlyArray<Code>): Part => ({
+  ...checking(part, conditions),
+  kind: part.kind,
+  field: checking(part.field, conditions)
+})
+
+export const declining: Part = sized(kinds.none, { write: js`return -1;`, read: js`return ${declined};` })
+
+export const constant = (kind: number, only: null | undefined): Part =>
+  sized(kind, { write: js`if (value !== ${only}) return -1;`, read: js`value = ${only};` })
+
+export const string: Part = sized(kinds.string, {
+  write: js`if (typeof value !== "string" || (at = ${Scalars.writeText}(bytes, at, value)) < 0) return -1;`,
+  read: js`value = ${Scalars.readText}(bytes, at, end); at = end;`
+})
+
+/** Stores a boolean in `place`, as the number `forFalse` or the next one. */
+const bit = (place: Code, forFalse: number): Coder => ({
+  write: js`if (typeof value !== "boolean") return -1; ${place} = value ? ${forFalse + 1} : ${forFalse};`,
+  read: js`{
+    const code = ${place};
+    if (code !== ${forFalse} && code !== ${forFalse + 1}) return ${declined};
+    value = code !== ${forFalse};
+  }`
+})
+
+export const boolean: Part = { ...bit(js`bytes[at++]`, 0), kind: kinds.boolean, field: bit(js`form`, forms.false) }
+
+/** Returns the part for a number. `isBare` is true if its schema has no checks. */
+export const number = (isBare: boolean): Part => {
+  const write = (onInteger: Code, onFraction: Code): Code => js`if (${Scalars.isShortInteger}(value)) {
+      at = ${Scalars.writeVarint}(bytes, at, ${Scalars.toSigned}(value));
+      ${onInteger}
+    } else {
+      const start = at;
+      if ((at = ${Scalars.writeFraction}(bytes, at, value, ${isBare})) < 0) return -1;
+      ${onFraction}
+    }`
+  const read = js`
+    if ((value = ${Scalars.readNumber}(bytes, at, end, ${isBare})) === undefined) return ${declined};
+    at = end;`
+  const field: Coder = {
+    write: write(js`form = ${forms.integer};`, js`form = at - start === 8 ? ${forms.float} : ${forms.decimal};`),
+    read: js`if (form === ${forms.integer}) {
+      ${readCode}
+      value = ${Scalars.fromSigned}(code);
+    } else {
+      const length = form === ${forms.float} ? 8 : ${Scalars.varintEnd}(bytes, at) + 1 - at;
+      if (form !== (length === 8 ? ${forms.float} : ${forms.decimal})) return ${declined};
+      ${readUntil(js`at + length`, read)}
+    }`
+  }
+  return { kind: kinds.number, write: write(js``, js``), read, field }
+}
 
 const time = (msOf: (value: unknown) => number, make: (ms: number) => unknown): Part =>
-  sized(kinds.time, (writer, value) => {
-    const ms = msOf(value)
-    writer.int32(ms)
-    writer.int32(Math.floor(ms / 2 ** 32))
-    return isTime(ms)
-  }, (reader) => {
-    const ms = (reader.int32() >>> 0) + reader.int32() * 2 ** 32
-    return isTime(ms) ? make(ms) : declined
+  sized(kinds.time, {
+    write: js`if ((at = ${Scalars.writeTime}(bytes, at, ${msOf}(value))) < 0) return -1;`,
+    read: js`
+      if ((value = ${Scalars.readTime}(bytes, at)) === undefined) return ${declined};
+      value = ${make}(value);
+      at += 8;`
   })
 
 export const date: Part = time((value) => value instanceof Date ? value.getTime() : NaN, (ms) => new Date(ms))
@@ -184,24 +215,25 @@ export const dateTimeUtc: Part = time(
   (ms) => DateTime.makeUnsafe(ms)
 )
 
-export const option = (part: Part): Part =>
-  sized(kinds.option, (writer, value) => {
-    if (!Option.isOption(value)) return false
-    writer.byte(Number(Option.isSome(value)))
-    return Option.isNone(value) || part.write(writer, value.value)
-  }, (reader, end) => {
-    const side = reader.byte()
-    if (side === 0) return Option.none()
-    const value = side === 1 && reader.at <= end ? part.read(reader, end) : declined
-    return value === declined ? declined : Option.some(value)
+export const option = ({ read, write }: Part): Part =>
+  compiled(kinds.option, {
+    write: js`
+      if (!${Option.isOption}(value)) return -1;
+      if (${Option.isNone}(value)) bytes[at++] = 0;
+      else { bytes[at++] = 1; value = value.value; ${write} }`,
+    read: js`
+      const side = at < end ? bytes[at++] : -1;
+      if (side === 0) value = ${Option.none}();
+      else if (side === 1) { ${read} value = ${Option.some}(value); }
+      else return ${declined};`
   })
 
-export interface Field<P = Part> {
+export interface Field {
   readonly name: string
   /** The bytes that begin the field. The bits that say which of `forms` it uses are left at 0. */
-  readonly head: Uint8Array
+  readonly head: ReadonlyArray<number>
   readonly isOptional: boolean
-  readonly part: P
+  readonly coder: Coder
 }
 
 /**
@@ -213,66 +245,87 @@ export interface Tag {
   readonly literal: string | number | boolean
 }
 
-const writeFields = (writer: Writer, fields: ReadonlyArray<Field>, value: unknown): boolean => {
-  if (!isObject(value)) return false
-  for (let i = 0; i < fields.length; i++) {
-    const { head, isOptional, name, part } = fields[i] as Field
-    if (!Object.hasOwn(value, name)) {
-      // Decline an inherited field, because Effect has its own rules for those.
-      if (isOptional && !(name in value)) continue
-      return false
-    }
-    const place = writer.at
-    writer.bytes(head)
-    const form = part.writeField(writer, value[name])
-    if (form === declined) return false
-    writer.setBits(place, form)
-  }
-  return true
+export const writeHead = (head: ReadonlyArray<number>): Code =>
+  js`${joined(head.map((byte, i) => js`bytes[at + ${i}] = ${byte};`))} at += ${head.length};`
+
+/** The condition that `head` is next. It ignores the bits `freeBits` of the first byte. */
+export const isNext = (head: ReadonlyArray<number>, freeBits: number): Code => {
+  const equal = head.map((byte, i) => js`(bytes[at + ${i}] & ${i === 0 ? ~freeBits : ~0}) === ${byte}`)
+  return js`at + ${head.length} <= end && ${joined(equal, " && ")}`
 }
 
-export const absent: unique symbol = Symbol("absent")
+const isObject: Code = js`typeof value === "object" && value !== null && !Array.isArray(value)`
 
-const readNext = (reader: Reader, { head, isOptional, part }: Field, end: number): unknown => {
-  const { at, bytes } = reader
-  if (!reader.skip(head, 7, end)) return isOptional ? absent : declined
-  return part.readField(reader, (bytes[at] as number) & 7, end)
+/**
+ * Sets `object` to the value. Declines it if a required field is missing, or if it inherits a
+ * field, because Effect has its own rules for those. V8 answers `in` much faster than `hasOwn`.
+ */
+export const beginObject = (fields: ReadonlyArray<Pick<Field, "name" | "isOptional">>): Code => {
+  const required = fields.flatMap(({ isOptional, name }) => isOptional ? [] : js`if (!(${name} in object)) return -1;`)
+  const own = fields.map(({ name }) => js`if (${name} in parent && !Object.hasOwn(object, ${name})) return -1;`)
+  return js`
+    if (!(${isObject})) return -1;
+    const object = value;
+    ${joined(required)}
+    const parent = Object.getPrototypeOf(object) ?? Object.prototype;
+    ${joined(own)}`
 }
 
-export const objectOf = (keys: ReadonlyArray<string>, values: ReadonlyArray<unknown>): object => {
-  const object: Record<string, unknown> = {}
-  for (let i = 0; i < keys.length; i++) {
-    const key = keys[i] as string
-    const value = values[i]
-    if (value === absent) continue
-    // V8 stores a property faster if its name is a constant. Every reply of a procedure has the
-    // keys `_tag` and `value`.
-    if (key === "_tag") object["_tag"] = value
-    else if (key === "value") object["value"] = value
-    else object[key] = value
-  }
-  return object
+const absent: unique symbol = Symbol("absent")
+
+/** Reads the field with the index `i` into a new variable, if `isPresent` holds. */
+export const readField = (
+  { isOptional }: Field,
+  i: number,
+  isPresent: Code,
+  read: Code
+): Code => js`if (${isPresent}) { ${read} } else ${isOptional ? js`value =` : js`return`} ${
+  isOptional ? absent : declined
+};
+    const field${i} = value;`
+
+/**
+ * Sets `value` to an object with the fields that `readField` has read, in the order of `keys`. No
+ * key may be `__proto__`, which would set the prototype.
+ */
+export const buildObject = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag?: Tag): Code => {
+  const indices = new Map(fields.map(({ name }, i) => [name, i]))
+  const valueOf = (key: string): Code => key === tag?.name ? js`${tag.literal}` : js`field${indices.get(key)}`
+  const firstOptional = keys.findIndex((key) => fields[indices.get(key) ?? -1]?.isOptional)
+  const fixed = firstOptional === -1 ? keys : keys.slice(0, firstOptional)
+  const later = keys.slice(fixed.length).map((key) =>
+    js`if (${valueOf(key)} !== ${absent}) value[${key}] = ${valueOf(key)};`
+  )
+  return js`value = { ${joined(fixed.map((key) => js`${key}: ${valueOf(key)}`), ", ")} }; ${joined(later)}`
 }
 
 /** `fields` are in encoded order. `keys` are in the order of the decoded object. */
-export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Part => {
-  const places = fields.map(({ name }) => keys.indexOf(name))
-  // No plain schema is recursive, so all calls can share this array.
-  const values: Array<unknown> = keys.map((key) => key === tag?.name ? tag.literal : absent)
-  return sized(kinds.struct, (writer, value) => writeFields(writer, fields, value), (reader, end) => {
-    for (let i = 0; i < fields.length; i++) {
-      const value = readNext(reader, fields[i] as Field, end)
-      if (value === declined) return declined
-      values[places[i] as number] = value
-    }
-    return objectOf(keys, values)
+export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Coder => {
+  const writes = fields.map((
+    { coder, head, isOptional, name }
+  ) => js`if (${isOptional ? js`${name} in object` : true}) {
+      const first = at;
+      let form = ${forms.sized};
+      ${writeHead(head)}
+      value = object[${name}];
+      ${coder.write}
+      bytes[first] = ${head[0]} | form;
+    }`)
+  const reads = fields.map((field, i) => {
+    const read = js`const form = bytes[at] & 7; at += ${field.head.length}; ${field.coder.read}`
+    return readField(field, i, isNext(field.head, 7), read)
   })
+  const all = tag === undefined ? fields : [...fields, { name: tag.name, isOptional: false }]
+  return {
+    write: js`${beginObject(all)} ${joined(writes)}`,
+    read: js`${joined(reads)} ${buildObject(fields, keys, tag)}`
+  }
 }
 
 export interface Variant {
   readonly tag: Tag
   readonly hash: number
-  readonly part: Part
+  readonly functions: Functions
 }
 
 /**
@@ -281,29 +334,30 @@ export interface Variant {
  */
 export const union = (variants: ReadonlyArray<Variant>, others: ReadonlyArray<Part>): Part => {
   const key = variants[0]?.tag.name
-  const byLiteral = new Map<unknown, Variant>(variants.map((variant) => [variant.tag.literal, variant]))
-  const byHash = new Map(variants.map(({ hash, part }) => [hash | 0, part]))
-  const byKind = new Map(others.map((part) => [part.kind, part]))
-  const write: Part["write"] = (writer, value) => {
-    const variant = key !== undefined && isObject(value) && Object.hasOwn(value, key)
-      ? byLiteral.get(value[key])
-      : undefined
-    if (variant !== undefined) {
-      writer.byte(kinds.tagged)
-      writer.int32(variant.hash)
-      return variant.part.write(writer, value)
-    }
-    const { at } = writer
-    for (const part of others) {
-      writer.at = at
-      writer.byte(part.kind)
-      if (part.write(writer, value)) return true
-    }
-    return false
-  }
-  return sized(kinds.none, write, (reader, end) => {
-    const kind = reader.byte()
-    const part = kind === kinds.tagged ? byHash.get(reader.int32()) : byKind.get(kind)
-    return part === undefined || reader.at > end ? declined : part.read(reader, end)
+  const byLiteral = new Map(variants.map((variant) => [variant.tag.literal, variant]))
+  const byHash = new Map(variants.map((variant) => [variant.hash | 0, variant]))
+  const variant = calling({ write: js`variant.functions.write`, read: js`variant.functions.read` })
+  const writeOthers = others.map((part) =>
+    js`if ((stop = ${functionsOf(part).write}(bytes, at + 1, value)) >= 0) { bytes[at] = ${part.kind}; return stop; }`
+  )
+  return compiled(kinds.none, {
+    write: js`
+      const variant = ${key === undefined ? undefined : js`${isObject} ? ${byLiteral}.get(value[${key}]) : undefined`};
+      if (variant === undefined) { let stop; ${joined(writeOthers)} return -1; }
+      bytes[at] = ${kinds.tagged};
+      at = ${Scalars.writeInt32}(bytes, at + 1, variant.hash);
+      ${variant.write}`,
+    read: js`
+      if (at === end) return ${declined};
+      switch (bytes[at++]) {
+        case ${kinds.tagged}: {
+          const variant = ${byHash}.get(${Scalars.readInt32}(bytes, at));
+          if (variant === undefined || (at += 4) > end) return ${declined};
+          ${variant.read}
+          break;
+        }
+        ${joined(others.toReversed().map(({ kind, read }) => js`case ${kind}: { ${read} break; }`))}
+        default: return ${declined};
+      }`
   })
 }
