@@ -14,10 +14,10 @@ import type * as Inspectable from "effect/Inspectable"
 import * as Option from "effect/Option"
 import type * as Pipeable from "effect/Pipeable"
 import type * as Schema from "effect/Schema"
+import * as MapSchema from "./machine/encoding/MapSchema.ts"
 import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
 import { checked, compare, endOfText, endOfTuple, owned } from "./machine/sorted/KeyOrder.ts"
 import * as RangeChecks from "./machine/sorted/RangeChecks.ts"
-import * as SortedSchema from "./machine/sorted/SortedSchema.ts"
 import * as SortedTree from "./machine/sorted/SortedTree.ts"
 
 /**
@@ -312,5 +312,5 @@ export const schema = <
         + "Use a schema without one, such as Schema.Date instead of Schema.DateFromMillis"
     )
   }
-  return SortedSchema.make(key, value)
+  return MapSchema.make(SortedTree.kind, key, value)
 }

@@ -2,7 +2,7 @@
  * Compares two versions of a schema to find out whether the new one (the *reader*) can read bytes
  * that the old one (the *writer*) wrote.
  */
-import { behindWrapper, describeType, type Node, type SchemaLayout } from "./SchemaLayout.ts"
+import { behindWrapper, describeType, type Node, orderedMapOf, type SchemaLayout } from "./SchemaLayout.ts"
 
 /** The first change of each kind, as text for an error message. */
 export interface Changes {
@@ -41,8 +41,8 @@ class Comparison {
   /** Like `missing`, but the field may also be within a member of a union. */
   missingAnywhere: string | undefined
   /**
-   * Describes a `SortedMap` that replaces another collection, or the reverse. Such a change also
-   * counts as `misread`.
+   * Describes a `SortedMap` or `Table` that replaces another collection, or the reverse. Such a
+   * change also counts as `misread`.
    */
   reordered: string | undefined
   #unionDepth = 0
@@ -120,8 +120,8 @@ class Comparison {
 
   #arrays(written: Sequence, read: Sequence, path: string): void {
     // The bytes fit, but handlers would see the entries in another order than on the other servers.
-    if (written.isSorted !== read.isSorted) {
-      const kindOf = ({ isSorted }: Sequence): string => isSorted ? "a SortedMap" : "a HashMap or another collection"
+    if (orderedMapOf(written) !== orderedMapOf(read)) {
+      const kindOf = (node: Sequence): string => orderedMapOf(node) ?? "a HashMap or another collection"
       this.reordered ??= `${path} was ${kindOf(written)} and is ${kindOf(read)}, which has another order`
       this.misread ??= this.reordered
     }
@@ -190,8 +190,8 @@ export const obstacle = (from: SchemaLayout, to: SchemaLayout, name: string): st
 }
 
 /**
- * Describes a part of the state that is a `SortedMap` in one schema and another collection in the
- * other, if there is such a part. Handlers would see its entries in different orders.
+ * Describes a part of the state that is a `SortedMap` or `Table` in one schema and another
+ * collection in the other, if there is one. Handlers would see its entries in different orders.
  */
 export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undefined => {
   const comparison = new Comparison(from, to)

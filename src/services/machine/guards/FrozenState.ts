@@ -16,6 +16,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
 import { isSorted, SortedMap } from "../sorted/SortedTree.ts"
+import { isTable, type Page, pageRows } from "../table/TableVersion.ts"
 import { GuardError } from "./HandlerGlobals.ts"
 
 type Fields = Readonly<Record<string, unknown>>
@@ -95,6 +96,15 @@ const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A
   }
 }
 
+/** The rows of a table that a walk has yet to visit. */
+class UnvisitedRows {
+  readonly pages: Iterator<Page<unknown, unknown>, void>
+
+  constructor(pages: UnvisitedRows["pages"]) {
+    this.pages = pages
+  }
+}
+
 export class Freezer {
   /** Pairs of a value and the one that it has replaced. A state may be too deep for recursion. */
   readonly #waiting: Array<unknown> = []
@@ -141,10 +151,22 @@ export class Freezer {
     Object.freeze(next)
   }
 
+  /** Visits one page, so that a large table is frozen in slices. */
+  #visitPage(rows: UnvisitedRows): void {
+    const { done, value: page } = rows.pages.next()
+    if (done === true) return
+    this.#visit(rows, undefined)
+    for (const value of page[1]) this.#visit(value, undefined)
+  }
+
   #freezeOne(next: object, old: unknown): void {
     if (Array.isArray(next)) return this.#freezeArray(next, old)
     const prototype: { readonly constructor?: unknown } | null = Object.getPrototypeOf(next)
     if (prototype !== Object.prototype && prototype !== null) {
+      if (isTable(next)) {
+        if (!next.forNew(old, this.#visit)) this.#visitPage(new UnvisitedRows(next.pages()))
+        return
+      }
       if (HashMap.isHashMap(next)) {
         return this.#visitNode(rootOf(next), HashMap.isHashMap(old) ? rootOf(old) : undefined)
       }
@@ -178,6 +200,11 @@ export class Freezer {
     for (let left = objectsMax; left > 0 && this.#waiting.length > 0; left--) {
       const old = this.#waiting.pop()
       const value = this.#waiting.pop() as object
+      if (value instanceof UnvisitedRows) {
+        this.#visitPage(value)
+        left -= pageRows / 16
+        continue
+      }
       // Remember only objects that may have been met before, so that a restore needs no large set.
       const mayRepeat = ++this.#count > unrememberedMax && Object.isFrozen(value)
       if (mayRepeat && (this.#seen ??= new Set()).size === this.#seen.add(value).size) continue

@@ -9,6 +9,8 @@ import * as Inspectable from "effect/Inspectable"
 import * as Pipeable from "effect/Pipeable"
 import * as Predicate from "effect/Predicate"
 import sortedBTree from "sorted-btree"
+import type { Kind } from "../encoding/MapSchema.ts"
+import { sortedMapId } from "../encoding/SchemaLayout.ts"
 import { compare, isKey, noKey } from "./KeyOrder.ts"
 
 // In Node, importing this CommonJS module gives its whole `exports` object. A bundler gives its
@@ -93,8 +95,9 @@ export const areEqual = <K, V>(
 }
 
 /**
- * Counts the entries that this process has added to sorted maps, minus those it has removed.
- * `MemoryKeeper.ts` uses the count's change during a command to estimate how much the machine grew.
+ * Counts the entries that this process has added to sorted maps and tables, minus those it has
+ * removed. `MemoryKeeper.ts` uses the count's change during a command to estimate how much the
+ * machine grew.
  */
 export const tally: { entries: number } = { entries: 0 }
 
@@ -124,6 +127,14 @@ export const builder = <K, V>(replaced = 0): Builder<K, V> => {
       return new SortedMap(tree)
     }
   }
+}
+
+export const kind: Kind<SortedMap<unknown, unknown>> = {
+  id: sortedMapId,
+  name: "SortedMap",
+  is: isSorted,
+  areEqual,
+  builder
 }
 
 /**

@@ -7,9 +7,11 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { propertiesOf } from "../../../support/Properties.ts"
+import * as MapSchema from "../encoding/MapSchema.ts"
 import { allParts, changed } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
-import * as SortedSchema from "../sorted/SortedSchema.ts"
+import * as SortedTree from "../sorted/SortedTree.ts"
+import * as TableVersion from "../table/TableVersion.ts"
 import {
   absent,
   atOnce,
@@ -49,7 +51,8 @@ const standardKinds = (): Readonly<Record<string, Schema.Constraint>> => ({
   DateTimeUtc: Schema.DateTimeUtc,
   DateTimeZoned: Schema.DateTimeZoned,
   URL: Schema.URL,
-  SortedMap: SortedSchema.make(Schema.Any, Unknown)
+  SortedMap: MapSchema.make(SortedTree.kind, Schema.Any, Unknown),
+  Table: MapSchema.make(TableVersion.kind, Schema.Any, Unknown)
 })
 
 const namesOf = (ast: SchemaAST.AST): ReadonlyArray<string> => {

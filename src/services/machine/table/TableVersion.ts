@@ -1,0 +1,220 @@
+/**
+ * Implements `Table`. A table is one version of a `RowStore`: it has the store's rows as they were
+ * before a certain write. So `set` changes the store in place, and the old table still has its old
+ * rows, whoever keeps it and for however long.
+ *
+ * An old table looks for a row among the few later writes first. Before it is written or iterated,
+ * it undoes them, as after a failed command. If there are many, it does that in a copy of the
+ * store. These paths differ only in speed, so servers agree whichever they take.
+ */
+import * as Equal from "effect/Equal"
+import * as Hash from "effect/Hash"
+import * as Inspectable from "effect/Inspectable"
+import * as Pipeable from "effect/Pipeable"
+import * as Predicate from "effect/Predicate"
+import type { Kind } from "../encoding/MapSchema.ts"
+import { tableId } from "../encoding/SchemaLayout.ts"
+import { tally } from "../sorted/SortedTree.ts"
+import { missing, RowStore, type Visit, type Write } from "./RowStore.ts"
+
+const TypeId = "~titan/Table"
+
+/** A table that is more writes behind than this gets a store of its own when it is used. */
+const behindMax = 64
+
+/** The number of rows that `pages` yields at a time. */
+export const pageRows = 1024
+
+export type Page<K, V> = readonly [keys: ReadonlyArray<K>, values: ReadonlyArray<V>]
+
+/** Deep comparisons, such as `assert.deepStrictEqual`, look only at own properties. */
+const shownRows: PropertyDescriptor = {
+  enumerable: true,
+  get(this: Iterable<readonly [unknown, unknown]>) {
+    return new Map(this)
+  }
+}
+
+/** Has the name of the public type, because error messages show the name of the class. */
+export class Table<K, V> extends Inspectable.Class {
+  #store: RowStore
+  /** The first write that this table lacks. */
+  #next: Write
+  readonly #size: number
+
+  constructor(store: RowStore) {
+    super()
+    this.#store = store
+    this.#next = store.head
+    this.#size = store.size
+    Object.defineProperty(this, "rows", shownRows)
+  }
+
+  get [TypeId](): typeof TypeId {
+    return TypeId
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  get #isFarBehind(): boolean {
+    return this.#store.head.number - this.#next.number > behindMax
+  }
+
+  /** Returns a store that has exactly this table's rows, until another table is used. */
+  #settled(): RowStore {
+    const old = this.#store
+    if (this.#next === old.head) return old
+    const store = old.isOpen && !this.#isFarBehind ? old : new RowStore(old)
+    store.undo(this.#next)
+    this.#store = store
+    this.#next = store.head
+    return store
+  }
+
+  #writable(): RowStore {
+    const store = this.#settled()
+    return store.isOpen ? store : new RowStore(store).opened()
+  }
+
+  /** Returns the value of a checked key, or `missing`. */
+  find(key: K): V | typeof missing {
+    const store = this.#isFarBehind ? this.#settled() : this.#store
+    for (let write = this.#next; write.next !== undefined; write = write.next) {
+      if (write.oldKey === key) return write.oldValue as V
+      if (write.key === key) return missing
+    }
+    const slot = store.slotOf(key)
+    return slot < 0 ? missing : store.valueAt(slot) as V
+  }
+
+  with(key: K, value: V): Table<K, V> {
+    const store = this.#writable()
+    const slot = store.slotOf(key)
+    if (slot < 0) tally.entries++
+    store.put(slot < 0 ? store.size : slot, key, value)
+    return new Table(store)
+  }
+
+  without(key: K): Table<K, V> {
+    if (this.find(key) === missing) return this
+    const store = this.#writable()
+    store.remove(store.slotOf(key))
+    tally.entries--
+    return new Table(store)
+  }
+
+  #pageAt(first: number): Page<K, V> {
+    const store = this.#settled()
+    const count = Math.min(pageRows, this.#size - first)
+    const keys = new Array<K>(count)
+    const values = new Array<V>(count)
+    for (let i = 0; i < count; i++) {
+      keys[i] = store.keyAt(first + i) as K
+      values[i] = store.valueAt(first + i) as V
+    }
+    return [keys, values]
+  }
+
+  /** Yields all rows in order, in new arrays. Only the last page has fewer than `pageRows`. */
+  *pages(): Generator<Page<K, V>, void> {
+    for (let first = 0; first < this.#size; first += pageRows) yield this.#pageAt(first)
+  }
+
+  /**
+   * Calls `visit` at least once for each value that `old` lacks, with the value that `old` has in
+   * that slot. Returns false, and calls nothing, if `old` can't be compared.
+   */
+  forNew(old: unknown, visit: Visit): boolean {
+    if (!Predicate.isObjectKeyword(old) || !(#store in old)) return false
+    const store = this.#settled()
+    if (old.#store === store) store.forWritten(old.#next, visit)
+    else store.forUnshared(old.#settled(), visit)
+    return true
+  }
+
+  *[Symbol.iterator](): Generator<[K, V], void> {
+    for (const [keys, values] of this.pages()) {
+      for (let i = 0; i < keys.length; i++) yield [keys[i] as K, values[i] as V]
+    }
+  }
+
+  [Equal.symbol](that: unknown): boolean {
+    return isTable(that) && areEqual<unknown, unknown>(this, that, Equal.equals)
+  }
+
+  /** Hashes only the size, because the hash of a row may differ between processes. */
+  [Hash.symbol](): number {
+    return Hash.number(this.#size)
+  }
+
+  toJSON(): unknown {
+    return { _id: "Table", values: Array.from(this, (row) => row.map(Inspectable.toJson)) }
+  }
+
+  pipe() {
+    return Pipeable.pipeArguments(this, arguments)
+  }
+}
+
+export const isTable = (value: unknown): value is Table<unknown, unknown> => Predicate.hasProperty(value, TypeId)
+
+/** Ignores the order of the rows, as Effect does for its maps. */
+export const areEqual = <K, V>(a: Table<K, V>, b: Table<K, V>, isSame: (a: V, b: V) => boolean): boolean => {
+  if (a.size !== b.size) return false
+  for (const [key, value] of a) {
+    const other = b.find(key)
+    if (other === missing || !isSame(value, other)) return false
+  }
+  return true
+}
+
+const noKey = "a key of a Table must be text, a number other than NaN, a bigint or a boolean; "
+  + "for other keys, use a HashMap"
+
+const isKey = (key: unknown): boolean =>
+  typeof key === "string" || (typeof key === "number" ? !Number.isNaN(key) : typeof key === "bigint")
+  || typeof key === "boolean"
+
+/** Throws for a value that `===` doesn't compare by content, and turns `-0` into `0`. */
+export const checked = <K>(key: K): K => {
+  if (!isKey(key)) throw new TypeError(noKey)
+  return key === 0 ? 0 as K : key
+}
+
+export interface Builder<K, V> {
+  /** Adds a row, or replaces its value. Throws for an invalid key. */
+  readonly add: (key: K, value: V) => void
+  /**
+   * Adds a row, or returns an error message if its key is invalid or already in the table. Decoding
+   * uses this, because it must not silently drop a row.
+   */
+  readonly addNew: (key: K, value: V) => string | undefined
+  /** Returns the table. The builder must not be used after that. */
+  readonly end: () => Table<K, V>
+}
+
+/**
+ * Returns a builder, each of whose steps takes a short time. If the new table is derived from
+ * another, pass that table's size as `replaced`, so that `tally` counts only the difference.
+ */
+export const builder = <K, V>(replaced = 0): Builder<K, V> => {
+  // The store stays closed, so that a machine's `initial` holds on to no later write.
+  const store = new RowStore()
+  const add = (key: K, value: V): void => {
+    const slot = store.slotOf(checked(key))
+    store.put(slot < 0 ? store.size : slot, checked(key), value)
+  }
+  return {
+    add,
+    addNew: (key, value) =>
+      !isKey(key) ? noKey : store.slotOf(key) >= 0 ? "a Table has a key twice" : void add(key, value),
+    end: () => {
+      tally.entries += store.size - replaced
+      return new Table(store)
+    }
+  }
+}
+
+export const kind: Kind<Table<unknown, unknown>> = { id: tableId, name: "Table", is: isTable, areEqual, builder }
