@@ -231,5 +231,27 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/node/comparisons/Trial.test.ts"],
     property: /ends if the leader does not compare/
+  },
+  {
+    id: "BL1",
+    rule: "machines",
+    bug: "a block stores -0 as 0",
+    file: "src/services/machine/state/Columns.ts",
+    find: "(isSorted || !Object.is(value, -0))",
+    replace: "true",
+    caughtBy: "tests",
+    tests: ["test/services/machine/state/Blocks.test.ts"],
+    property: /keeps one row, or many/
+  },
+  {
+    id: "BL2",
+    rule: "machines",
+    bug: "the sorted hash of a block depends on the order of a row's fields",
+    file: "src/services/machine/state/Columns.ts",
+    find: "met.toSorted()",
+    replace: "met",
+    caughtBy: "tests",
+    tests: ["test/services/machine/state/Blocks.test.ts"],
+    property: /differ only before sorting/
   }
 ]

@@ -13,6 +13,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as SortedMap from "../../../src/services/SortedMap.ts"
+import * as Table from "../../../src/services/Table.ts"
 
 export type AnySchema = Schema.Codec<unknown, unknown>
 
@@ -140,7 +141,7 @@ export const observed = (value: unknown): unknown => {
   if (BigDecimal.isBigDecimal(value)) return ["BigDecimal", value.value, value.scale]
   if (Redacted.isRedacted(value)) return ["Redacted", observed(Redacted.value(value))]
   const isCollection = value instanceof Map || value instanceof Set || HashMap.isHashMap(value) ||
-    HashSet.isHashSet(value) || Chunk.isChunk(value) || SortedMap.isSortedMap(value)
+    HashSet.isHashSet(value) || Chunk.isChunk(value) || SortedMap.isSortedMap(value) || Table.isTable(value)
   const parts = isCollection
     ? Array.from(value as Iterable<unknown>, observed)
     : Object.entries(value).map(([key, part]) => [key, observed(part)])

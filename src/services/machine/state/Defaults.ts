@@ -11,7 +11,7 @@ import * as SchemaAST from "effect/SchemaAST"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { isPlain } from "../json/JsonDraft.ts"
 import { absent, atOnce, type Compiler, complete, Refusal, type Run } from "./Conversion.ts"
-import { Box, type Properties } from "./Tree.ts"
+import { Block, Box, type Properties } from "./Tree.ts"
 
 const defaultType = "Default"
 
@@ -22,7 +22,8 @@ export const isMarked = (tree: unknown): tree is Box => tree instanceof Box && t
 export const unmarked = (tree: unknown): unknown => isMarked(tree) ? tree.value : tree
 
 const hasOnlyProperties = (tree: unknown): tree is Properties =>
-  typeof tree === "object" && tree !== null && (isPlain(tree) || tree instanceof Box || tree instanceof Uint8Array)
+  typeof tree === "object" && tree !== null &&
+  (isPlain(tree) || tree instanceof Box || tree instanceof Block || tree instanceof Uint8Array)
 
 /**
  * Compares the stored form of a default, `small`, with that of a field's value, `tree`. It walks
@@ -69,12 +70,12 @@ export const test = (writer: Compiler, type: SchemaAST.AST): Test => {
   // refused values (`ExactState.ts`). A later program would take the box for data unless it is
   // marked.
   if (type.encoding === undefined) return (value, tree) => value === undefined && tree !== undefined
-  let known: { tree: unknown } | undefined
+  let known: { tree: unknown; readonly usesBlocks: Run["usesBlocks"] } | undefined
   return (_, tree, run) => {
-    if (known === undefined) {
+    if (known === undefined || known.usesBlocks !== run.usesBlocks) {
       // Set a placeholder first. The default of a recursive schema may contain this same field, and
       // computing it would otherwise never end.
-      known = { tree: absent }
+      known = { tree: absent, usesBlocks: run.usesBlocks }
       known.tree = defaultOf(writer, type, run)
     }
     return isSame(known.tree, tree, run)

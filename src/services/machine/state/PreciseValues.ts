@@ -220,7 +220,7 @@ const leaf = (name: string, ast: SchemaAST.AST, encode: Convert): Convert => {
       // those bytes. For an instance of a subclass, the exact value that is stored may lack
       // something that the encoded form has.
       const copy = yield* complete(read ??= rawReader(), yield* copyOf(precise), aside(run))
-      const again = yield* complete(encode, copy, aside(run))
+      const again = yield* complete(encode, copy, { ...aside(run), usesBlocks: run.usesBlocks })
       if (!areSame(bytesOf(again), bytesOf(tree))) throw new Error("an instance has more than its class declares")
       if (!(yield* isExact(value, copy, run))) noteLoss(run, `${name}: an instance loses its class or a field`)
       return boxed([name, tree, precise], run)

@@ -7,6 +7,8 @@ import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { changed, findLink, generics, hasTransformation } from "../encoding/SchemaLayout.ts"
 import { isPlain } from "../json/JsonDraft.ts"
+import * as Blocks from "./Blocks.ts"
+import { rowsMin } from "./Columns.ts"
 import {
   absent,
   atOnce,
@@ -31,6 +33,7 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
   const head = ast.elements.map(compiler.of)
   const [middle, ...tail] = ast.rest.map(compiler.of)
   const required = ast.elements.map((one) => !SchemaAST.isOptional(compiler.isWriting ? SchemaAST.toEncoded(one) : one))
+  const usesBlocks = Blocks.test(compiler, ast)
   return inSlices(function*(items, run) {
     if (!Array.isArray(items)) return expected("array")
     const length = Math.max(items.length, head.length + tail.length)
@@ -54,7 +57,7 @@ const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
       else if (result !== absent) copy?.push(result)
       if (run.pace.isDue(0.25)) yield
     }
-    return copy ?? items
+    return length >= rowsMin && usesBlocks(run) ? yield* Blocks.gathered(copy ?? items, run) : copy ?? items
   })
 }
 

@@ -17,7 +17,7 @@ const isAsCopy = Effect.fnUntraced(function*(schema: AnySchema, state: unknown) 
   const { decode, encode } = StateContent.make(schema)
   assert.deepStrictEqual(
     [...yield* checksummed(schema, state)],
-    [...encode(decode(encode(state, latestEncodings.hashedCopy)), StateEncoding.unordered)]
+    [...encode(decode(encode(state, latestEncodings.hashedCopy)), { ...StateEncoding.unordered, usesBlocks: true })]
   )
 })
 
