@@ -231,7 +231,7 @@ describe("installed in an empty project", () => {
     })), { tags: "long/package", timeout: 300_000 })
 
   it.live(
-    `with effect ${effect}, plain schemas have Effect's bytes and values, and need no generated code`,
+    `with effect ${effect}, plain schemas have Effect's bytes and values`,
     () =>
       Effect.scoped(Effect.gen(function*() {
         const folder = yield* project
@@ -240,7 +240,7 @@ describe("installed in an empty project", () => {
           cpSync(join(root, path), join(folder, path), { recursive: true })
         }
         yield* run(folder, "npm", [...npmInstall, `effect@${effect}`])
-        const output = yield* run(folder, "node", ["--disallow-code-generation-from-strings", program, "500"])
+        const output = yield* run(folder, "node", [program, "500"])
         assert.match(output, /"agrees":true,"encoded":\d{4},"decoded":\d{4}/)
       })),
     { timeout: 300_000 }

@@ -8,9 +8,11 @@ import { grpc } from "./grpc.ts"
 import { http } from "./http.ts"
 import { peers } from "./peers.ts"
 import { rpc } from "./rpc.ts"
+import { schemas } from "./schemas.ts"
 
 export const boundaries: ReadonlyArray<Boundary> = [
   codecs,
+  schemas,
   core,
   peers,
   rpc,

@@ -11,9 +11,10 @@
  * ```
  */
 import * as Parts from "./Parts.ts"
-import { type Coder, declined, type Field, type Part, readCode } from "./Parts.ts"
+import { type Coder, declined, type Part, readCode } from "./Parts.ts"
 import * as Scalars from "./Scalars.ts"
 import { type Code, joined, js } from "./Source.ts"
+import { beginObject, type Field, isNext, readObject, writeHead } from "./Structs.ts"
 
 /** Runs `read` for each of `count` items, each of which must take at least one byte. */
 const readItems = (read: Code): Code => js`
@@ -132,21 +133,21 @@ export const repeatedText = (text: Part, i: number): Coder => {
  */
 export const fieldsMax = 30
 
+const readCell = ({ coder, head }: Field, i: number): [Code, Code] => [
+  js`number === 0 ? ${isNext(head, 0)} : set & ${1 << i}`,
+  js`if (number === 0) { at += ${head.length}; set |= ${1 << i}; } ${coder.read}`
+]
+
 /** Returns the coder for one struct within `rows`. `fields` must be in their encoded order. */
 export const row = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>): Coder => {
   const bits = fields.map(({ name }, i) => js`if (${name} in object) set |= ${1 << i};`)
   const writes = fields.map(({ coder, head, name }, i) => js`if (set & ${1 << i}) {
-      if (number === 0) { ${Parts.writeHead(head)} }
+      if (number === 0) { ${writeHead(head)} }
       value = object[${name}];
       ${coder.write}
     }`)
-  const reads = fields.map((
-    field,
-    i
-  ) => js`if (number === 0 && ${Parts.isNext(field.head, 0)}) { at += ${field.head.length}; set |= ${1 << i}; }
-      ${Parts.readField(field, i, js`set & ${1 << i}`, field.coder.read)}`)
   return {
-    write: js`${Parts.beginObject(fields)}
+    write: js`${beginObject(fields)}
       let set = 0;
       ${joined(bits)}
       const number = set === sets[0] ? 1 : sets.indexOf(set) + 1;
@@ -157,9 +158,8 @@ export const row = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>): 
       const number = code;
       if (number > sets.length) return ${declined};
       let set = number === 0 ? 0 : sets[number - 1];
-      ${joined(reads)}
-      if (number === 0) sets.push(set);
-      ${Parts.buildObject(fields, keys)}`
+      ${readObject(fields, readCell, keys)}
+      if (number === 0) sets.push(set);`
   }
 }
 

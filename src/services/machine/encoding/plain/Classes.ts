@@ -68,7 +68,7 @@ const built = (value: object): unknown => {
   for (let i = 0; i < length; i++) {
     const key = keys?.[i] ?? i
     const inner = outer[key]
-    if (typeof inner !== "object" || inner === null) continue
+    if (typeof inner !== "object" || inner === null || inner instanceof Uint8Array) continue
     const made = built(inner)
     if (made === declined) return declined
     if (made !== inner) outer[key] = made

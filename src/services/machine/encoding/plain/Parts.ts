@@ -3,8 +3,6 @@
  * source for one type, such as text or a struct.
  *
  * ```
- * struct = field …                                      ordered by the hashes of the names
- * field  = varint(8 × hash of the name + form) · (number | nothing | length · value)
  * union  = kind · value | 10 · hash of the tag u32 · struct without the tag
  * number = signed varint | signed varint · decimal places | f64
  * time   = milliseconds i64
@@ -32,6 +30,7 @@ export const kinds = {
   undefined: 3,
   number: 4,
   string: 5,
+  bytes: 6,
   time: 8,
   struct: 9,
   tagged: 10,
@@ -160,6 +159,14 @@ export const string: Part = sized(kinds.string, {
   read: js`value = ${Scalars.readText}(bytes, at, end); at = end;`
 })
 
+export const byteArray: Part = sized(kinds.bytes, {
+  write: js`
+    if (!(value instanceof Uint8Array) || at + value.length > bytes.length) return -1;
+    bytes.set(value, at);
+    at += value.length;`,
+  read: js`value = new Uint8Array(bytes.subarray(at, end)); at = end;`
+})
+
 /** Stores a boolean in `place`, as the number `forFalse` or the next one. */
 const bit = (place: Code, forFalse: number): Coder => ({
   write: js`if (typeof value !== "boolean") return -1; ${place} = value ? ${forFalse + 1} : ${forFalse};`,
@@ -228,13 +235,7 @@ export const option = ({ read, write }: Part): Part =>
       else return ${declined};`
   })
 
-export interface Field {
-  readonly name: string
-  /** The bytes that begin the field. The bits that say which of `forms` it uses are left at 0. */
-  readonly head: ReadonlyArray<number>
-  readonly isOptional: boolean
-  readonly coder: Coder
-}
+export const isObject: Code = js`typeof value === "object" && value !== null && !Array.isArray(value)`
 
 /**
  * The field that selects a member of a union. It is not written with the struct's other fields,
@@ -243,83 +244,6 @@ export interface Field {
 export interface Tag {
   readonly name: string
   readonly literal: string | number | boolean
-}
-
-export const writeHead = (head: ReadonlyArray<number>): Code =>
-  js`${joined(head.map((byte, i) => js`bytes[at + ${i}] = ${byte};`))} at += ${head.length};`
-
-/** The condition that `head` is next. It ignores the bits `freeBits` of the first byte. */
-export const isNext = (head: ReadonlyArray<number>, freeBits: number): Code => {
-  const equal = head.map((byte, i) => js`(bytes[at + ${i}] & ${i === 0 ? ~freeBits : ~0}) === ${byte}`)
-  return js`at + ${head.length} <= end && ${joined(equal, " && ")}`
-}
-
-const isObject: Code = js`typeof value === "object" && value !== null && !Array.isArray(value)`
-
-/**
- * Sets `object` to the value. Declines it if a required field is missing, or if it inherits a
- * field, because Effect has its own rules for those. V8 answers `in` much faster than `hasOwn`.
- */
-export const beginObject = (fields: ReadonlyArray<Pick<Field, "name" | "isOptional">>): Code => {
-  const required = fields.flatMap(({ isOptional, name }) => isOptional ? [] : js`if (!(${name} in object)) return -1;`)
-  const own = fields.map(({ name }) => js`if (${name} in parent && !Object.hasOwn(object, ${name})) return -1;`)
-  return js`
-    if (!(${isObject})) return -1;
-    const object = value;
-    ${joined(required)}
-    const parent = Object.getPrototypeOf(object) ?? Object.prototype;
-    ${joined(own)}`
-}
-
-const absent: unique symbol = Symbol("absent")
-
-/** Reads the field with the index `i` into a new variable, if `isPresent` holds. */
-export const readField = (
-  { isOptional }: Field,
-  i: number,
-  isPresent: Code,
-  read: Code
-): Code => js`if (${isPresent}) { ${read} } else ${isOptional ? js`value =` : js`return`} ${
-  isOptional ? absent : declined
-};
-    const field${i} = value;`
-
-/**
- * Sets `value` to an object with the fields that `readField` has read, in the order of `keys`. No
- * key may be `__proto__`, which would set the prototype.
- */
-export const buildObject = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag?: Tag): Code => {
-  const indices = new Map(fields.map(({ name }, i) => [name, i]))
-  const valueOf = (key: string): Code => key === tag?.name ? js`${tag.literal}` : js`field${indices.get(key)}`
-  const firstOptional = keys.findIndex((key) => fields[indices.get(key) ?? -1]?.isOptional)
-  const fixed = firstOptional === -1 ? keys : keys.slice(0, firstOptional)
-  const later = keys.slice(fixed.length).map((key) =>
-    js`if (${valueOf(key)} !== ${absent}) value[${key}] = ${valueOf(key)};`
-  )
-  return js`value = { ${joined(fixed.map((key) => js`${key}: ${valueOf(key)}`), ", ")} }; ${joined(later)}`
-}
-
-/** `fields` are in encoded order. `keys` are in the order of the decoded object. */
-export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Coder => {
-  const writes = fields.map((
-    { coder, head, isOptional, name }
-  ) => js`if (${isOptional ? js`${name} in object` : true}) {
-      const first = at;
-      let form = ${forms.sized};
-      ${writeHead(head)}
-      value = object[${name}];
-      ${coder.write}
-      bytes[first] = ${head[0]} | form;
-    }`)
-  const reads = fields.map((field, i) => {
-    const read = js`const form = bytes[at] & 7; at += ${field.head.length}; ${field.coder.read}`
-    return readField(field, i, isNext(field.head, 7), read)
-  })
-  const all = tag === undefined ? fields : [...fields, { name: tag.name, isOptional: false }]
-  return {
-    write: js`${beginObject(all)} ${joined(writes)}`,
-    read: js`${joined(reads)} ${buildObject(fields, keys, tag)}`
-  }
 }
 
 export interface Variant {

@@ -1,11 +1,13 @@
 /**
  * Compares the plain codec with Effect's over seeded schemas, values and damaged bytes. It needs no
- * test runner, because `installed.test.ts` also runs it with other versions of Effect.
+ * test runner, because `npm run fuzz` uses it, and `installed.test.ts` runs it with other
+ * versions of Effect.
  */
 import * as DateTime from "effect/DateTime"
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
 import * as assert from "node:assert/strict"
 import { inspect } from "node:util"
 import { agreesWith } from "../../../../../src/services/machine/encoding/plain/FormatCheck.ts"
@@ -32,7 +34,13 @@ const pick = <A>(all: ReadonlyArray<A>): A => all[below(all.length)] as A
 const integer = (): number => pick([1, -1]) * (2 ** below(55) - below(3))
 const number = (): number => pick([integer(), integer() / 10 ** below(11), below(1000) / 100])
 const text = (): string =>
-  pick(["", "", "\uFEFF", "é", "😀", "\0", "\uFFFD"]) + "x".repeat(pick([0, 1, 3, 8, 60, 120, 2700, 8180]) + below(10))
+  pick(["", "", "\uFEFF", "é", "😀", "\0", "\uFFFD"]) +
+  "x".repeat(pick([0, 1, 3, 8, 60, 120, 2700, 16_375]) + below(10))
+
+/** Names that would break generated code unless they stay text, and that objects order apart. */
+const oddNames = ["__proto__", "toString", "\"]; throw 1 //", "'`${a}\\", "\u2028\n", "*/", "10", "-1", "at"]
+
+const name = (): string => pick(below(8) === 0 ? oddNames : ["a", "value", "id", "größe", "7", "", "z"])
 
 const strays = [
   undefined,
@@ -80,6 +88,8 @@ const leaves: ReadonlyArray<Case> = [
     value: () => ["a", text()].slice(below(3))
   },
   { schema: Schema.String, value: () => String(below(pick([3, 3000]))) },
+  { schema: Schema.Uint8Array, value: () => new Uint8Array(pick([0, 3, 200])).fill(below(256)) },
+  literals(...oddNames),
   literals(true),
   literals("one"),
   literals("a", "é"),
@@ -95,7 +105,6 @@ const rareLeaves: ReadonlyArray<Case> = [
   { schema: Schema.toType(Point), value: () => new Point({ x: 1 }) },
   { schema: Point.pipe(Schema.encodeKeys({ x: "y" })), value: () => new Point({ x: 1 }) },
   { schema: Schema.BigInt, value: () => 1n },
-  { schema: Schema.Uint8Array, value: () => Uint8Array.of(1) },
   { schema: Schema.Unknown, value: text },
   { schema: Schema.suspend(() => Schema.Int), value: integer },
   { schema: Schema.tagDefaultOmit("A"), value: () => "A" },
@@ -107,7 +116,11 @@ const rareLeaves: ReadonlyArray<Case> = [
   { schema: Schema.NonEmptyArray(Schema.String), value: () => ["a"] },
   { schema: Schema.Struct({}), value: () => ({}) },
   { schema: Schema.Struct({ n: Schema.Int }).check(Schema.makeFilter(() => false)), value: () => ({ n: 1 }) },
-  { schema: Schema.Record(Schema.String, Schema.Int), value: () => ({ n: 1 }) },
+  { schema: Schema.Record(Schema.NonEmptyString, Schema.Int), value: () => ({ "": 1, n: 1 }) },
+  {
+    schema: Schema.StructWithRest(Schema.Struct({ a: Schema.Int }), [Schema.Record(Schema.String, Schema.Int)]),
+    value: () => ({ a: 1, n: 1 })
+  },
   literals(0, 1)
 ]
 
@@ -132,8 +145,7 @@ const struct = (depth: number, tag?: string | number | boolean): Case => {
   const fields = Array.from({ length: below(4) + (tag === undefined ? 1 : 0) }, () => {
     const one = generate(depth - 1)
     const schema = pick<Any>([one.schema, one.schema, Schema.optional(one.schema), Schema.optionalKey(one.schema)])
-    const name = below(50) === 0 ? pick(["__proto__", "toString"]) : pick(["a", "value", "id", "größe", "7", "", "z"])
-    return { name, schema, value: one.value, missingEvery: schema === one.schema ? 40 : 3 }
+    return { name: name(), schema, value: one.value, missingEvery: schema === one.schema ? 40 : 3 }
   })
   if (tag !== undefined) {
     fields.splice(below(3), 0, { name: "_tag", schema: Schema.Literal(tag), value: () => tag, missingEvery: 40 })
@@ -144,6 +156,7 @@ const struct = (depth: number, tag?: string | number | boolean): Case => {
     const own = Object.fromEntries(present.map((field) => [field.name, valueOf(field)]))
     return below(10) > 0 ? own : pick([{ extra: 1, ...own }, Object.create(own), Object.assign(new Date(0), own)])
   }
+  if (below(15) === 0) return { schema: whole.check(Schema.makeFilter((one) => "a" in one)), value }
   return below(5) === 0 ? asClass(whole, value) : { schema: whole, value }
 }
 
@@ -164,7 +177,17 @@ const option = (inner: Case): Case => ({
   value: () => below(3) === 0 ? Option.none() : Option.some(valueOf(inner))
 })
 
+const record = (inner: Case): Case => ({
+  schema: Schema.Record(Schema.String, inner.schema),
+  value: () =>
+    Object.fromEntries(Array.from({ length: below(4) }, () => [pick([name(), name(), text()]), valueOf(inner)]))
+})
+
 const generate = (depth: number): Case => {
+  if (below(15) === 0) {
+    const inner = generate(depth)
+    return SchemaAST.isOptional(Schema.toEncoded(inner.schema).ast) ? inner : record(inner)
+  }
   if (below(15) === 0) return option(generate(depth))
   if (below(6) === 0) {
     return array(depth > 0 && below(2) === 0 ? struct(depth, pick([undefined, "A"])) : generate(depth))
@@ -172,7 +195,7 @@ const generate = (depth: number): Case => {
   const kind = depth === 0 ? 0 : below(4)
   if (kind === 0) return pick(below(15) === 0 ? rareLeaves : leaves)
   if (kind === 1) return struct(depth)
-  const tags = kind === 2 ? [] : ["A", "ü", 2, true, false].filter(() => below(2) === 0)
+  const tags = kind === 2 ? [] : ["A", "ü\"\u2028", -2, true, false].filter(() => below(2) === 0)
   const others = Array.from({ length: below(2) + (tags.length === 0 ? 1 : 0) }, () => generate(depth - 1))
   const members = [...others, ...tags.map((tag) => struct(depth, tag))]
   return { schema: Schema.Union(members.map(({ schema }) => schema)), value: () => pick(members).value() }
@@ -198,41 +221,63 @@ const attempt = <A>(run: () => A): A | Error => {
 /** Shows the order of keys too. */
 const shown = (value: unknown): string => inspect(value, { depth: null, customInspect: false })
 
-/** Throws at the first difference. Returns the numbers of cases that the plain codec took. */
-export const compare = (seeds: number): Record<"encoded" | "decoded" | "damaged", number> => {
-  const counts = { encoded: 0, decoded: 0, damaged: 0 }
-  for (let seed = 1; seed <= seeds; seed++) {
-    state = Math.imul(seed, 0x9e37_79b1)
-    const one = generate(1 + seed % 3)
-    const general = attempt(() => effectCodec(one.schema))
-    if (general instanceof Error) continue
-    const plain = PlainCodec.make(one.schema.ast)
-    if (plain === undefined) continue
-    const decodes = (bytes: Uint8Array): boolean => {
-      constructed.length = 0
-      const value = plain.decode(bytes, 0)
-      const calls = constructed.splice(0)
-      if (value === declined) {
-        assert.deepEqual([seed, calls], [seed, []])
-        return false
-      }
-      const expected = attempt(() => general.decode(bytes))
-      assert.deepEqual([seed, shown(value), value, calls], [seed, shown(expected), expected, constructed])
-      return true
+/** Returns the bytes with three others before and after them. A codec must not see those. */
+const surrounded = (bytes: Uint8Array): Buffer => {
+  const all = Buffer.alloc(bytes.length + 6, pick([0, 1, 0x20, 0x80]))
+  all.set(bytes, 3)
+  return all
+}
+
+export type Kind = "encoded" | "decoded" | "damaged"
+
+/** Compares for one schema, and throws at the first difference. Reports each case that it tried. */
+export const compareSeed = (seed: number, report: (kind: Kind, isTaken: boolean) => void): void => {
+  state = Math.imul(seed, 0x9e37_79b1)
+  const one = generate(1 + seed % 3)
+  const general = attempt(() => effectCodec(one.schema))
+  if (general instanceof Error) return
+  const plain = PlainCodec.make(one.schema.ast)
+  if (plain === undefined) return
+  const decodes = (bytes: Uint8Array): boolean => {
+    constructed.length = 0
+    const all = surrounded(bytes)
+    const value = plain.readAt(all, 3, 3 + bytes.length)
+    // This would change a value that has a view on the bytes.
+    all.fill(7)
+    const calls = constructed.splice(0)
+    if (value === declined) {
+      assert.deepEqual([seed, calls], [seed, []])
+      return false
     }
-    for (let i = 0; i < 12; i++) {
-      const value = valueOf(one)
-      const expected: Uint8Array | Error = attempt((): Uint8Array => general.encode(value))
-      const bytes: Uint8Array | undefined = plain.encode(value, 0)
-      if (bytes !== undefined) {
-        assert.deepEqual({ seed, value, bytes }, { seed, value, bytes: expected })
-        counts.encoded++
-      }
-      if (expected instanceof Error) continue
-      if (decodes(expected)) counts.decoded++
-      for (let j = 0; j < 10; j++) counts.damaged += Number(decodes(damaged(expected)))
-    }
+    const expected = attempt(() => general.decode(bytes))
+    assert.deepEqual([seed, shown(value), value, calls], [seed, shown(expected), expected, constructed])
+    return true
   }
+  const encodes = (value: unknown, expected: Uint8Array | Error): boolean => {
+    const bytes = plain.encode(value, 0)
+    if (bytes === undefined) return false
+    assert.deepEqual({ seed, value, bytes }, { seed, value, bytes: expected })
+    const all = surrounded(bytes)
+    const target = Buffer.from(all).fill(0xff, 3, 3 + bytes.length)
+    assert.deepEqual([seed, plain.writeAt(target, 3, value), target], [seed, 3 + bytes.length, all])
+    const ends = [0, 1, 1 + below(bytes.length)].map((lack) => plain.writeAt(all.subarray(3, -3 - lack), 0, value))
+    assert.deepEqual([seed, ends], [seed, [bytes.length, -1, -1]])
+    return true
+  }
+  for (let i = 0; i < 12; i++) {
+    const value = valueOf(one)
+    const expected: Uint8Array | Error = attempt((): Uint8Array => general.encode(value))
+    report("encoded", encodes(value, expected))
+    if (expected instanceof Error) continue
+    report("decoded", decodes(expected))
+    for (let j = 0; j < 10; j++) report("damaged", decodes(damaged(expected)))
+  }
+}
+
+/** Throws at the first difference. Returns the numbers of cases that the plain codec took. */
+export const compare = (seeds: number): Record<Kind, number> => {
+  const counts = { encoded: 0, decoded: 0, damaged: 0 }
+  for (let seed = 1; seed <= seeds; seed++) compareSeed(seed, (kind, isTaken) => counts[kind] += Number(isTaken))
   return counts
 }
 
