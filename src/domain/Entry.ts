@@ -65,7 +65,7 @@ export interface Sequenced {
  *
  * **Details**
  *
- * - `Noop` starts a leadership (paper §8).
+ * - `Noop` starts a leadership (paper §8), or reserves an index for a command of the next entry.
  * - `Command` holds opaque bytes for the state machine.
  * - `Configuration` changes the members of the cluster.
  * - `OpenSession` holds the leader's limits for sessions, so that all servers apply the same ones

@@ -5,7 +5,7 @@
 import { firstLevel } from "../support/Features.ts"
 import * as Compaction from "./Compaction.ts"
 import { isJoint } from "./Configuration.ts"
-import { command, type Entry, memoryBytes, type Payload } from "./Entry.ts"
+import { command, type Entry, type EntryId, memoryBytes, noop, type Payload } from "./Entry.ts"
 import * as EntryLimit from "./EntryLimit.ts"
 import type { Proposal, RequestId } from "./Event.ts"
 import * as Levels from "./Levels.ts"
@@ -79,6 +79,22 @@ const refuseTooLarge = (proposals: ReadonlyArray<Proposal>, turn: Turn.Turn): Re
   return proposals.filter(fits)
 }
 
+const noopBytes = memoryBytes({ term: 0, index: 0, payload: noop })
+
+/** Tells the callers their entries, which begin at `first`. Reserved indices end a run of them. */
+const accept = (proposals: ReadonlyArray<Proposal>, first: EntryId, turn: Turn.Turn): void => {
+  let requestIds: Array<RequestId> | undefined
+  let skipped = 0
+  for (const [i, { requestId, reserved = 0 }] of proposals.entries()) {
+    if (requestIds === undefined || reserved > 0) {
+      skipped += reserved
+      requestIds = []
+      turn.commands.push({ _tag: "Accept", requestIds, first: { term: first.term, index: first.index + skipped + i } })
+    }
+    requestIds.push(requestId)
+  }
+}
+
 /**
  * "If command received from client: append entry to local log" (Figure 2), as one batch. Commands
  * beyond the limit for uncommitted bytes are refused (rule L10), but an idle leader accepts one
@@ -95,35 +111,27 @@ export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, 
   if (isEnding(state)) return refuseAtTheEnd(state, proposals.map((one) => one.requestId), turn)
   if (mustMove(state)) return refuseAtTheBeginning(state, proposals.map((one) => one.requestId), turn)
   if (!proposals.every(fits)) return onPropose(state, refuseTooLarge(proposals, turn), turn)
+  const { term } = state
   const entries: Array<Entry> = []
   let bytes = state.role.uncommittedBytes
+  let count = 0
   for (const proposal of Compaction.isFull(state) ? [] : proposals) {
-    const entry: Entry = {
-      term: state.term,
-      index: state.log.lastIndex + 1 + entries.length,
-      payload: makePayload(state, proposal, turn.nowMs)
-    }
-    const size = memoryBytes(entry)
+    const { reserved = 0 } = proposal
+    const first = state.log.lastIndex + 1 + entries.length
+    const entry: Entry = { term, index: first + reserved, payload: makePayload(state, proposal, turn.nowMs) }
+    const size = memoryBytes(entry) + reserved * noopBytes
     if (bytes > 0 && bytes + size > state.settings.uncommittedBytesMax) break
     if (bytes > 0 || proposal.isPrefix !== true) bytes += size
+    for (let i = 0; i < reserved; i++) entries.push({ term, index: first + i, payload: noop })
     entries.push(entry)
+    count++
   }
-  const requestIds = proposals.map((proposal) => proposal.requestId)
-  if (entries.length > 0) {
-    turn.commands.push({
-      _tag: "Accept",
-      requestIds: requestIds.slice(0, entries.length),
-      first: { term: state.term, index: state.log.lastIndex + 1 }
-    })
+  accept(proposals.slice(0, count), { term, index: state.log.lastIndex + 1 }, turn)
+  if (count < proposals.length) {
+    const requestIds = proposals.slice(count).map((proposal) => proposal.requestId)
+    turn.commands.push({ _tag: "Refuse", requestIds, refusal: { _tag: "Overloaded" } })
   }
-  if (entries.length < proposals.length) {
-    turn.commands.push({
-      _tag: "Refuse",
-      requestIds: requestIds.slice(entries.length),
-      refusal: { _tag: "Overloaded" }
-    })
-  }
-  const accepted = entries.length < proposals.length ? withOwnMemory(entries) : entries
+  const accepted = count < proposals.length ? withOwnMemory(entries) : entries
   return Pipeline.appendAndReplicate(Compaction.makeRoom(state, turn), accepted, turn)
 }
 

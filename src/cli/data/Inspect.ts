@@ -16,6 +16,8 @@ import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
 import * as DisksFile from "../../layers/storage/DisksFile.ts"
 import * as File from "../../layers/storage/wal/File.ts"
 import * as Inspection from "../../layers/storage/wal/Inspection.ts"
+import { commandsIn } from "../../services/machine/interface/EntryCommand.ts"
+import { isPack } from "../../services/machine/interface/Packs.ts"
 import { timeIn } from "../../services/node/own-entries/BatchTimes.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
@@ -70,7 +72,16 @@ const readLog = Effect.fnUntraced(function*(path: string, range: Inspection.Rang
   return yield* new CommandFailed({ exitCode: failed, message: `${path} contains no server log`, tag: "NotFound" })
 })
 
-const describePayload = ({ payload }: Entry): Described => {
+const describePack = (entry: Entry): Described => {
+  const parts = commandsIn(entry).map(({ command, index }) => ({ index, ...describeCommand(command) }))
+  return {
+    json: { pack: parts.map(({ index, json }) => ({ index, command: json })) },
+    text: `a pack of ${parts.map(({ index, text }) => `${index}: ${text}`).join("; ") || "no commands"}`
+  }
+}
+
+const describePayload = (entry: Entry): Described => {
+  const { payload } = entry
   const timeMs = timeIn(payload)
   if (timeMs !== undefined) return { json: { timeMs }, text: `the time is ${new Date(timeMs).toISOString()}` }
   switch (payload._tag) {
@@ -81,8 +92,8 @@ const describePayload = ({ payload }: Entry): Described => {
       return { json: { command: json }, text }
     }
     case "SessionCommand": {
-      const { json, text } = describeCommand(payload.bytes)
       const { sequence, session } = payload.sequenced
+      const { json, text } = isPack(payload.bytes) ? describePack(entry) : describeCommand(payload.bytes)
       return { json: { command: json, session, sequence }, text: `${text} (session ${session}, number ${sequence})` }
     }
     case "Configuration": {

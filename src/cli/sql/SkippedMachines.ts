@@ -10,7 +10,8 @@
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import { orUndefined, storeCommandOf } from "../../features/sql/model/Messages.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
-import { commandIn } from "../../services/machine/interface/EntryCommand.ts"
+import { commandsIn } from "../../services/machine/interface/EntryCommand.ts"
+import type { Committed } from "../../services/machine/interface/Requests.ts"
 import { databaseOf } from "../../services/status/MachineStatus.ts"
 
 /**
@@ -55,8 +56,11 @@ export class SkippedMachines {
    * snapshot, in order.
    */
   see(entry: Entry): void {
-    const command = commandIn(entry)
-    if (command === undefined || !NamedRequests.isNamed(command)) return
+    for (const command of commandsIn(entry)) this.#see(command)
+  }
+
+  #see({ command, index }: Committed): void {
+    if (!NamedRequests.isNamed(command)) return
     if (NamedRequests.isOpening(command)) {
       const opening = orUndefined(() => NamedRequests.decodeOpening(command))
       return opening && this.open(opening)
@@ -65,7 +69,7 @@ export class SkippedMachines {
     if (databaseOf(name) === undefined) this.#used.add(name)
     else if (name === this.#database && storeCommandOf(request) !== undefined) {
       for (const machine of this.#used) {
-        if (!this.#doubts.has(machine)) this.#doubts.set(machine, entry.index)
+        if (!this.#doubts.has(machine)) this.#doubts.set(machine, index)
       }
     }
   }

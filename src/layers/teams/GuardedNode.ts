@@ -15,6 +15,7 @@ import type { GuardedNode } from "../../services/client/GuardedRequests.ts"
 import { Forbidden, type Role } from "../../services/errors/RaftErrors.ts"
 import { foreignLeasePart } from "../../services/errors/Refusal.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
+import * as Packs from "../../services/machine/interface/Packs.ts"
 import type { RequestKind } from "../../services/machine/interface/Requests.ts"
 import * as RequiredRoles from "../../services/machine/interface/RequiredRoles.ts"
 import * as Rights from "../../services/machine/interface/Rights.ts"
@@ -96,6 +97,20 @@ const decide = (
 }
 
 type Decide = (request: Uint8Array) => Uint8Array | Forbidden
+
+/** Skips the parts of a pack that the token may not send as they are. They then come alone. */
+const decidePack = (
+  node: Pick<Service, "permit" | "roleFor">,
+  holder: Holder | undefined,
+  pack: Uint8Array,
+  parts: ReadonlyArray<Uint8Array>
+): Uint8Array | Forbidden => {
+  if (!hasSomewhere(holder, "write")) return lacksRole(holder, "write")
+  if (refusalOfAll(holder, "admin") === undefined) return pack
+  const command: Decide = (part) => decide(node, holder, "command", part)
+  const permitted = parts.map((part) => part.length === 0 || attempt(command, part) === part ? part : Packs.skipped)
+  return permitted.every((part, i) => part === parts[i]) ? pack : Packs.join(permitted)
+}
 
 const foreignLease = (needed: Role): Forbidden => new Forbidden({ needed, part: foreignLeasePart })
 
@@ -183,7 +198,8 @@ const sessionsOf = (node: Service, holder: Holder | undefined): OwnedRequests =>
  */
 export const make = (node: Service, holder: () => Holder | undefined): GuardedNode => {
   const deciding = (kind: RequestKind): Decide => (request) => {
-    const decision = decide(node, holder(), kind, request)
+    const parts = kind === "command" ? Packs.split(request) : undefined
+    const decision = parts ? decidePack(node, holder(), request, parts) : decide(node, holder(), kind, request)
     if (decision instanceof Forbidden && decision.part !== undefined) node.countForbidden?.()
     return decision
   }

@@ -37,7 +37,7 @@ const commandBytes = 512
  */
 const refusedMax = 1000
 
-const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
+const sizeOf = ({ bytes, reserved = 0 }: Proposal): number => (1 + reserved) * commandBytes + bytes.length
 
 const keyOf = ({ sequence, session }: Sequenced): string => `${session}/${sequence}`
 
@@ -128,7 +128,7 @@ export class WritePacing {
       requests.keep(first.requestId, true)
       this.#count(team, size)
       requests.onEnd(first.requestId, () => this.#count(team, -size))
-      growth?.entries.add(team, 1)
+      growth?.entries.add(team, 1 + (first.reserved ?? 0))
       growth?.bytes.add(team, size)
       proposals.push(first)
     }

@@ -7,11 +7,12 @@
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Result from "effect/Result"
-import type { Entry, LogIndex, Sequenced } from "../../domain/Entry.ts"
+import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import type { Sessions } from "../../domain/Session.ts"
 import { fingerprintAt, idAt, isKeyed } from "../../services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
 import type { Codec } from "../../services/machine/encoding/ValueCodec.ts"
+import * as Packs from "../../services/machine/interface/Packs.ts"
 import type { Committed } from "../../services/machine/interface/Requests.ts"
 import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
 import type { EventHistory } from "../../services/machine/subscriptions/EventHistory.ts"
@@ -105,7 +106,7 @@ export class Verifier {
   readonly #since: Checksums.Reading
   #verified = new Verified()
   #kept: Kept | undefined
-  #numbers = new Map<LogIndex, Sequenced>()
+  #numbers = new Map<LogIndex, string>()
   /**
    * Results and events can be compared only after this index. The index moves up at each switch of
    * the machine's version, and at each entry whose feature level is too low for the servers to keep
@@ -131,7 +132,9 @@ export class Verifier {
    */
   expect({ hashing, running: { history, keys }, sessions }: Copy): Effect.Effect<void> {
     const answers = sessions.save().sessions.flatMap(({ answers, id }) =>
-      answers.map(({ result, sequence }) => [`${id} ${sequence}`, result] as const)
+      answers.flatMap(({ result, sequence }) =>
+        (Packs.split(result) ?? [result]).map((reply, i) => [`${id} ${sequence} ${i}`, reply] as const)
+      )
     )
     return Effect.map(statesOf(hashing), (states) => {
       const compared: Kept["compared"] = new Map()
@@ -142,7 +145,10 @@ export class Verifier {
   beforeBlock(block: ReadonlyArray<Entry>): void {
     this.#numbers = new Map()
     for (const { index, payload } of block) {
-      if (payload._tag === "SessionCommand") this.#numbers.set(index, payload.sequenced)
+      if (payload._tag !== "SessionCommand") continue
+      const name = `${payload.sequenced.session} ${payload.sequenced.sequence}`
+      const count = Packs.countOf(payload.bytes)
+      for (let i = 0; i < count; i++) this.#numbers.set(index - count + 1 + i, `${name} ${i}`)
     }
   }
 
@@ -156,8 +162,7 @@ export class Verifier {
     const compare = (name: string, reply: Uint8Array | undefined): void => {
       if (reply) kept.compared.set(name, { index, isSame: isSameReply(current.lenient.result, reply, run.reply) })
     }
-    const sequenced = this.#numbers.get(index)
-    const name = sequenced && `${sequenced.session} ${sequenced.sequence}`
+    const name = this.#numbers.get(index)
     if (name !== undefined) compare(name, kept.answers.get(name))
     if (!isKeyed(command) || !kept.keys.has(command)) return
     const repeated = Reply.repeatedIn(kept.keys.answer(command, number, () => Reply.unreadable))

@@ -128,8 +128,8 @@ const schemas = { command: Json, result: Json, query: Json, answer: Json, event:
 const contract = Contract.make(schemas)
 
 /** The protocols of clients without a definition. Only the first knows its machine's version. */
-const ofFirstVersion = { on: accessTo([contract]) }
-const ofUnknownVersion = { on: accessTo([contract], true) }
+const ofFirstVersion = { on: accessTo([contract], { allowsPacks: true }) }
+const ofUnknownVersion = { on: accessTo([contract], { allowsPacks: true, lacksVersion: true }) }
 
 const optional = ["version", "sameHandlers", "usesTime", "usesEvents", "shrinks", "isFullFor"]
 
@@ -246,10 +246,11 @@ export const reducerOf = (given: PlainMachine, mode: Mode = { isLegacy: false, h
   return StateMachine.upgrade(reducerOf(from.previous, mode), newest, inJson(from.conversions))
 }
 
-const protocols = new WeakMap<PlainMachine, JsonMachine>()
+const protocols = new WeakMap<PlainMachine, typeof ofFirstVersion>()
 
-const protocolOf = (machine: PlainMachine): JsonMachine => {
-  const known = protocols.get(machine) ?? reducerOf(machine)
+const protocolOf = (machine: PlainMachine): typeof ofFirstVersion => {
+  const known = protocols.get(machine) ??
+    { on: accessTo(Definition.chainOf(reducerOf(machine)), { allowsPacks: true }) }
   protocols.set(machine, known)
   return known
 }

@@ -6,7 +6,7 @@
  * 1. **Hold** until the id of the timeline is in the log (`Timelines.ts`), then until any switch of
  *    versions has ended, and then while a burst might exhaust the heap (`HeldBursts.ts`).
  * 2. **Translate**: check the envelope, and convert the command of an older client.
- * 3. **Admit** or refuse each command.
+ * 3. **Admit** or refuse each command, and each part of a pack (`PackAdmission.ts`).
  * 4. **Register** it as waiting, or give it to a machine that runs it before it is appended.
  * 5. **Propose** the admitted commands, paced by origin (`Fairness.ts`). Commands of consecutive
  *    callers reach the core as one event.
@@ -57,7 +57,7 @@ const fillTheirMemory = (proposals: ReadonlyArray<Proposal>): boolean => {
  * Returns the function that takes a batch of commands through stages 2 to 5 of this file's header.
  */
 const entering = (parts: NodeParts): CommandRegistration.Enter => {
-  const { earlyCommands, machine, now, pacedWrites, turns } = parts
+  const { earlyCommands, now, pacedWrites, turns } = parts
   const register = CommandRegistration.make(parts, earlyCommands, CommandAdmission.make(parts))
   const copy = ByteArena.make()
   return (commands, resume, sharesMemory, origin, head) => {
@@ -67,7 +67,7 @@ const entering = (parts: NodeParts): CommandRegistration.Enter => {
     let admitted = 0
     let at = 0
     for (const asked of commands) {
-      const proposal = register(batch, at++, asked, machine.receive(asked.command, head))
+      const proposal = register(batch, at++, asked, head)
       if (proposal !== undefined) proposals[admitted++] = proposal
     }
     if (admitted < proposals.length) proposals.length = admitted

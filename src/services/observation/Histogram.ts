@@ -17,12 +17,12 @@ export const make = (bounds: ReadonlyArray<number>): Histogram => ({
   sum: 0
 })
 
-export const add = (histogram: Histogram, value: number): void => {
+export const add = (histogram: Histogram, value: number, times = 1): void => {
   const { bounds, counts } = histogram
   let i = 0
   while (value > (bounds[i] ?? Infinity)) i++
-  counts[i] = (counts[i] ?? 0) + 1
-  histogram.sum += value
+  counts[i] = (counts[i] ?? 0) + times
+  histogram.sum += times * value
 }
 
 /** The number of values and their sum. */

@@ -86,8 +86,12 @@ export class Counts {
     this.#leader = seen
   }
 
-  refuse<E extends { readonly _tag: Refused; readonly isStoreFull?: boolean; readonly quota?: string }>(error: E): E {
-    this.refused[error.quota !== undefined ? "QuotaFull" : error.isStoreFull === true ? "StoreFull" : error._tag]++
+  refuse<E extends { readonly _tag: Refused; readonly isStoreFull?: boolean; readonly quota?: string }>(
+    error: E,
+    count = 1
+  ): E {
+    const reason = error.quota !== undefined ? "QuotaFull" : error.isStoreFull === true ? "StoreFull" : error._tag
+    this.refused[reason] += count
     return error
   }
 }

@@ -68,7 +68,7 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
     ],
     // Include the earlier versions. A retry with an old idempotency key gets the stored reply,
     // which may need an earlier version's schema to be decoded.
-    on: accessTo([...earlier, running] as unknown as Versions)
+    on: accessTo([...earlier, running] as unknown as Versions, { allowsPacks: true })
   }
 }
 

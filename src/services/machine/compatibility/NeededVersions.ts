@@ -17,9 +17,8 @@ const problemOf = ({ commandIn, name, versions }: Versioned, log: Recovered): St
   const lacks = (index: number, version: number, advice: string): StorageError =>
     refused(`entry ${index} needs version ${version} of ${machine}, which this program does not have`, advice)
   let running = versions.running()
-  for (const entry of log.entries) {
-    const bytes = entry.index > log.snapshot.last.index ? EntryCommand.commandIn(entry) : undefined
-    const command = bytes && commandIn(bytes)
+  for (const entry of EntryCommand.commandsAfter(log.entries, log.snapshot.last.index)) {
+    const command = commandIn(entry.command)
     if (command === undefined) continue
     const next = VersionEntries.decode(command)
     if (running < versions.oldest) {

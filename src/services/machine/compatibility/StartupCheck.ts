@@ -21,7 +21,7 @@ import * as Reply from "../encoding/Reply.ts"
 import * as SchemaNotes from "../encoding/SchemaNotes.ts"
 import * as VersionEntries from "../encoding/VersionEntries.ts"
 import type { CommandChecks, Stored } from "../interface/CommandChecks.ts"
-import { commandIn } from "../interface/EntryCommand.ts"
+import { commandIn, commandsAfter } from "../interface/EntryCommand.ts"
 import type { Format } from "../interface/Extensions.ts"
 import type { StateMachine } from "../interface/MachineService.ts"
 import * as CommandGuard from "./CommandGuard.ts"
@@ -70,10 +70,7 @@ function* unappliedIn(
   const trustedIndex = trustedFrom(recovered, Levels.ofTitan)
   let writers = known
   let version = reader.running
-  for (const entry of entries) {
-    const { index, term } = entry
-    const command = commandIn(entry)
-    if (command === undefined || index <= snapshot.last.index) continue
+  for (const { command, index, term } of commandsAfter(entries, snapshot.last.index)) {
     const declared = SchemaNotes.declared(command)
     const switched = VersionEntries.decode(command)
     const present = SchemaNotes.writersAt(writers, index, version)
@@ -181,13 +178,9 @@ const openNamed = Effect.fnUntraced(function*<A>(
   yield* NeededKeys.check(machine, recovered)
   const { entries, snapshot: { last } } = recovered
   const levels = levelsOf(recovered)
-  const unapplied = entries.flatMap((entry) => {
-    const { index, term } = entry
-    const command = index > last.index ? commandIn(entry) : undefined
-    return command === undefined || CommandLevels.isTooNew(machine, Levels.at(levels, index))(command)
-      ? []
-      : [{ index, term, command }]
-  })
+  const unapplied = commandsAfter(entries, last.index).filter(({ command, index }) =>
+    !CommandLevels.isTooNew(machine, Levels.at(levels, index))(command)
+  )
   const commands = unapplied.map(({ command }) => command)
   yield* checkNotAlone(storage, recovered, commands)
   const trustedIndex = trustedFrom(recovered, Levels.ofMachine)
@@ -332,8 +325,7 @@ export const open = Effect.fnUntraced(function*<A>(
   if (problem !== undefined) {
     return yield* refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands)
   }
-  const unapplied = recovered.entries.filter(({ index }) => index > last.index)
-  yield* FirstStates.check(machine, unapplied.flatMap((entry) => commandIn(entry) ?? []))
+  yield* FirstStates.check(machine, commandsAfter(recovered.entries, last.index).map(({ command }) => command))
   const mayMisread = reader.mayMisread(SchemaNotes.writersAt(known, last.index + 1, reader.running))
   const log = yield* withoutTail(storage, recovered, mayMisread)
   const lastIndex = Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index)

@@ -1,4 +1,25 @@
-/** Reads the command of a log entry. Other entries, such as a change of members, have none. */
 import type { Entry } from "../../../domain/Entry.ts"
+import * as Packs from "./Packs.ts"
+import type { Committed } from "./Requests.ts"
 
+/**
+ * Returns the bytes of an entry's command, or `undefined` for a no-op or a configuration. They may
+ * be a pack, so use `commandsIn` to examine the commands of clients.
+ */
 export const commandIn = ({ payload }: Entry): Uint8Array | undefined => "bytes" in payload ? payload.bytes : undefined
+
+/** Returns the commands of an entry as a machine gets them. Only a pack has several. */
+export const commandsIn = (entry: Entry): ReadonlyArray<Committed> => {
+  const bytes = commandIn(entry)
+  if (bytes === undefined) return []
+  const { index, term } = entry
+  const parts = Packs.split(bytes)
+  if (parts === undefined) return [{ index, term, command: bytes }]
+  return parts.flatMap((command, i) =>
+    command.length === 0 ? [] : { index: index - parts.length + 1 + i, term, command }
+  )
+}
+
+/** Returns the commands of the entries after `index`. */
+export const commandsAfter = (entries: ReadonlyArray<Entry>, index: number): ReadonlyArray<Committed> =>
+  entries.flatMap((entry) => entry.index > index ? commandsIn(entry) : [])

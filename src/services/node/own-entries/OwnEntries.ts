@@ -7,6 +7,7 @@ import { constTrue } from "effect/Function"
 import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
 import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
+import { commandsOf } from "../../machine/interface/Packs.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import * as BatchTimes from "./BatchTimes.ts"
 
@@ -81,6 +82,12 @@ export interface Batch {
 /** The request id of the leader's own entries, for which no caller waits. */
 const withoutCaller = 0
 
+const isPack = ({ reserved }: Proposal): boolean => reserved !== undefined
+
+/** Sources examine the commands of a batch, so they get the parts of a pack one by one. */
+const partsOf = ({ bytes, requestId, sequenced }: Proposal): ReadonlyArray<Proposal> =>
+  commandsOf(bytes).map((part) => ({ requestId, bytes: part, sequenced }))
+
 export class OwnEntries {
   readonly #slots: ReadonlyArray<Slot>
   readonly #offer: (event: Event) => void
@@ -121,10 +128,11 @@ export class OwnEntries {
     const timeMs = this.#batchClock?.(state.id)
     const own: Array<Proposal> = timeMs === undefined ? [] : [{ requestId: withoutCaller, ...BatchTimes.entry(timeMs) }]
     const shares: Array<Batch["shares"][number]> = []
+    const unpacked = commands.some(isPack) ? commands.flatMap(partsOf) : commands
     for (const slot of this.#slots) {
       const hasAsked = slot.askedTerm === state.term
       slot.askedTerm = undefined
-      const entries = slot.source.entriesDue(state, commands, hasAsked)
+      const entries = slot.source.entriesDue(state, unpacked, hasAsked)
       if (entries === "TooEarly") return entries
       for (const entry of entries) own.push({ requestId: withoutCaller, sequenced: undefined, ...entry })
       if (entries.length > 0) shares.push({ slot, index: state.log.lastIndex + own.length, hasAsked })

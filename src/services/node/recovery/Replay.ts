@@ -99,7 +99,7 @@ export const applyBlock = Effect.fnUntraced(function*(machine: Machine, state: S
   yield* FeatureLevels.check(machine, block)
   for (let at = 0; at < block.length;) {
     const entries = untilLevel(block.slice(at, at + entriesMaxAfter(state.index)))
-    const batch = new Batch(entries, state.sessions, CommandLevels.isTooNew(machine, state.level))
+    const batch = new Batch(entries, state.sessions, CommandLevels.isTooNew(machine, state.level), state.level)
     batch.executed(batch.commands.length === 0 ? [] : yield* machine.apply(batch.commands))
     state.level = FeatureLevels.raisedBy(machine, state.level, entries.at(-1) as Entry)
     state.index += entries.length

@@ -15,7 +15,7 @@ import { leaderChecksFrom } from "../../machine/compatibility/StartupCheck.ts"
 import { refused } from "../../machine/compatibility/StateRestoring.ts"
 import * as NamedRequests from "../../machine/encoding/NamedRequests.ts"
 import * as VersionEntries from "../../machine/encoding/VersionEntries.ts"
-import { commandIn } from "../../machine/interface/EntryCommand.ts"
+import { commandIn, commandsAfter } from "../../machine/interface/EntryCommand.ts"
 import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import type { Service } from "../../machine/interface/MachineService.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
@@ -88,9 +88,8 @@ const checkCommands = (hosted: Hosted, log: Recovered): Effect.Effect<void, Stor
   const ofTitan = hosted.name === "" ? Levels.ofTitan : Levels.ofMachine
   const trustedIndex = isWrapped(hosted) ? Infinity : leaderChecksFrom(log, ofTitan)
   let version = versions?.running() ?? 1
-  for (const entry of entries) {
-    const bytes = entry.index > snapshot.last.index ? commandIn(entry) : undefined
-    const command = bytes && hosted.commandIn(bytes)
+  for (const entry of commandsAfter(entries, snapshot.last.index)) {
+    const command = hosted.commandIn(entry.command)
     if (command === undefined) continue
     version = Math.max(version, VersionEntries.decode(command)?.version ?? 1)
     const clock = purity.findRefusingClock(command, version)

@@ -208,5 +208,5 @@ export interface Parts extends NodeBase {
   readonly upgrades: { holdsCommand(command: Uint8Array): boolean }
   readonly disk: DiskKeeper
   readonly handOvers: HandOvers
-  readonly levels: Pick<FeatureLevels, "minimum" | "refusalOf">
+  readonly levels: Pick<FeatureLevels, "minimum" | "refusalOf" | "titanLevel">
 }

@@ -15,7 +15,7 @@ import * as CommandLevels from "../../machine/compatibility/CommandLevels.ts"
 import { between, covers } from "../../machine/encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../../machine/encoding/SchemaLayout.ts"
 import { isFramed } from "../../machine/encoding/ValueCodec.ts"
-import { commandIn } from "../../machine/interface/EntryCommand.ts"
+import { commandsIn } from "../../machine/interface/EntryCommand.ts"
 import { hostedBy, unappliedLayout } from "../../machine/interface/HostedMachines.ts"
 import type { Hosted } from "../../machine/interface/NodeHooks.ts"
 import type { NodeBase, NodePart } from "../NodePart.ts"
@@ -65,10 +65,10 @@ export const make = ({ id, machine, run, state }: NodeBase): MissedCommands | un
   }
   const findUnreadable = ({ entries, leaderCommit }: AppendEntries): LogIndex | undefined => {
     const { commitIndex } = state()
-    const index = entries.find((entry) => {
-      const command = entry.index > commitIndex ? commandIn(entry) : undefined
-      return command !== undefined && tests.some((isUnreadable) => isUnreadable(command))
-    })?.index
+    const index = entries.find((entry) =>
+      entry.index > commitIndex &&
+      commandsIn(entry).some(({ command }) => tests.some((isUnreadable) => isUnreadable(command)))
+    )?.index
     if (index !== undefined && index > leaderCommit && index !== uncommittedIndex && maySkip(state())) {
       uncommittedIndex = index
       warn(

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import type { Note } from "../../adapters/NodeTransport.ts"
+import { commandsOf } from "../../machine/interface/Packs.ts"
 import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Topics } from "../cluster/PeerNotes.ts"
@@ -82,7 +83,7 @@ export class Upgrades implements NodePart {
 
   /** Returns true if the node would refuse this command now, because its machine is switching. */
   holdsCommand(command: Uint8Array): boolean {
-    return this.#commandGates.some((gate) => gate.commandIn(command) !== undefined && gate.waiters.isNeeded)
+    return this.#commandGates.some((gate) => gate.waiters.isNeeded && commandsOf(command).some(gate.commandIn))
   }
 
   readonly holdsCopy = (): boolean => this.graceMs(this.#parts.now()) > 0
@@ -103,7 +104,8 @@ export class Upgrades implements NodePart {
   ): Effect.Effect<A, E> {
     return Effect.suspend(() => {
       const { requestTimeoutMs, waitingBytesMax, waitingRequestsMax } = this.#parts.options
-      const waiters = gates.find((gate) => requests.some(gate.commandIn) && gate.waiters.isNeeded)?.waiters
+      const waiters = gates.find((gate) => gate.waiters.isNeeded && requests.flatMap(commandsOf).some(gate.commandIn))
+        ?.waiters
       if (waiters === undefined) return ask
       if (waiters.size >= waitingRequestsMax || this.#waitingBytes >= waitingBytesMax) return ask
       const bytes = requests.reduce((sum, { length }) => sum + length, 0)
