@@ -1,6 +1,7 @@
 /** Describes log entries as text. Commands are shown as the state machine decodes them. */
 import type { Entry, Payload } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
+import { commandsOf, isPack } from "../../services/machine/interface/Packs.ts"
 import type { Inspection } from "../../services/StateMachine.ts"
 import { cut, hexadecimal, lineOf } from "../Values.ts"
 import { configurationText } from "./ConfigurationText.ts"
@@ -43,14 +44,20 @@ export class EntryTexts {
     return { text: `${hexadecimal(bytes.subarray(0, bytesMax))}${bytes.length > bytesMax ? "…" : ""}`, keys: [] }
   }
 
+  #pack(bytes: Uint8Array): Described {
+    const parts = commandsOf(bytes).map((part) => this.command(part))
+    const keys = [...new Set(parts.flatMap((part) => part.keys))]
+    return { text: `a pack of ${cut(parts.map(({ text }) => text).join("; "), 500) || "no commands"}`, keys }
+  }
+
   #payload(payload: Payload): Described {
     switch (payload._tag) {
       case "Noop":
-        return { text: "no-op of a new leader", keys: [] }
+        return { text: "no-op", keys: [] }
       case "Command":
         return this.command(payload.bytes)
       case "SessionCommand": {
-        const { keys, text } = this.command(payload.bytes)
+        const { keys, text } = isPack(payload.bytes) ? this.#pack(payload.bytes) : this.command(payload.bytes)
         const { sequence, session } = payload.sequenced
         return { text: `${text} (session ${session}, command ${sequence})`, keys }
       }

@@ -6,6 +6,7 @@
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
+import { firstLevel } from "../../support/Features.ts"
 import { demand } from "./Violation.ts"
 
 export class LevelRules {
@@ -35,8 +36,14 @@ export class LevelRules {
    * Returns true if the command at `index` needs a higher feature level than the one in force at
    * that index, so that servers must not execute it.
    */
-  isTooNew(index: LogIndex, payload: Entry["payload"] | undefined): boolean {
-    if (this.#newest === undefined || payload === undefined || !("bytes" in payload)) return false
-    return this.#newest.neededFor(payload.bytes) > Levels.ofMachine(Levels.at(this.#raised, index)?.level)
+  isTooNew(index: LogIndex, command: Uint8Array): boolean {
+    if (this.#newest === undefined) return false
+    return this.#newest.neededFor(command) > Levels.ofMachine(Levels.at(this.#raised, index)?.level)
+  }
+
+  /** Returns true if the feature level in force at `index` has packs. */
+  hasPacks(index: LogIndex): boolean {
+    const level = Levels.at(this.#raised, index)?.level
+    return Math.max(Levels.ofMachine(level), Levels.ofTitan(level)) >= firstLevel.packs
   }
 }

@@ -21,8 +21,10 @@ import {
   unreadable
 } from "../../services/machine/encoding/Reply.ts"
 import type { Inspection } from "../../services/machine/interface/Extensions.ts"
+import * as Packs from "../../services/machine/interface/Packs.ts"
 import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"
+import type { Logged } from "./PackRules.ts"
 import { type Computed, differInForm } from "./ResultSchemas.ts"
 import { demand } from "./Violation.ts"
 
@@ -143,6 +145,8 @@ export class SessionRules {
    */
   readonly #executed = new Map<string, LogIndex>()
   readonly #expired = new Set<string>()
+  /** The parts of each pack, by the index of its entry. */
+  readonly #packs = new Map<LogIndex, ReadonlyArray<Logged>>()
   readonly #opened = new Set<LogIndex>()
   /**
    * For each entry, the first result that a server has computed. An entry has several results only
@@ -161,8 +165,10 @@ export class SessionRules {
 
   /**
    * Applies a committed entry to the sessions. The caller passes entries in order, without gaps.
+   * It passes `parts` for a pack.
    */
-  committed({ index, payload }: Entry): void {
+  committed({ index, payload }: Entry, parts?: ReadonlyArray<Logged>): void {
+    if (parts !== undefined) this.#packs.set(index, parts)
     const last = this.#tableAt(index)
     if (payload._tag === "OpenSession") {
       this.#opened.add(index)
@@ -244,15 +250,25 @@ export class SessionRules {
     return this.#results.get(index ?? 0)?.some(({ reply }) => isSame(reply)) === true
   }
 
+  /** Returns true if `answer` has the result of the entry at `index`, or of each of its parts. */
+  #isAnswer(index: LogIndex | undefined, answer: Uint8Array, resultOf = (reply: Uint8Array) => reply): boolean {
+    const parts = this.#packs.get(index ?? 0)
+    if (parts === undefined) return this.#isResult(index, resultOf(answer))
+    const replies = Packs.split(answer)
+    return replies?.length === parts.length && parts.every(({ bytes, index }, i) => {
+      const reply = replies[i] as Uint8Array
+      return bytes.length === 0 ? reply.length === 0 : this.#isResult(index, resultOf(reply))
+    })
+  }
+
   /**
    * Checks that the answer that a client has received is the result of its command's first
    * execution.
    */
   answered(sequenced: Pick<Sequenced, "session" | "sequence">, answer: Uint8Array): void {
-    const result = resultIn(answer)
     const index = this.#executed.get(describeCommand(sequenced))
     demand(
-      this.#isResult(index, result),
+      this.#isAnswer(index, answer, resultIn),
       "a retry gets the first answer (R4)",
       () =>
         `${describeCommand(sequenced)}, ${
@@ -294,7 +310,7 @@ export class SessionRules {
   #isSaved({ executed, firstKept, id, lastUsedMs, owner }: Session, saved: SavedSession | undefined): boolean {
     return saved?.id === id && saved.owner === owner && saved.lastUsedMs === lastUsedMs && saved.firstKept === firstKept
       && saved.answers.length === executed.size
-      && saved.answers.every(({ result, sequence }) => this.#isResult(executed.get(sequence), result))
+      && saved.answers.every(({ result, sequence }) => this.#isAnswer(executed.get(sequence), result))
   }
 
   /**
