@@ -1,8 +1,9 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
+import { Table } from "titan-raft"
 import { Simulation, TestCluster } from "titan-raft/testing"
-import { Bank } from "./bank.ts"
+import { type Balances, Bank } from "./bank.ts"
 
 it.effect("money moves once, even if the leader crashes during the transfer", () =>
   Effect.gen(function*() {
@@ -23,7 +24,7 @@ it.effect("money moves once, even if the leader crashes during the transfer", ()
     }
   }))
 
-const sum = (balances: ReadonlyMap<string, number>) => [...balances.values()].reduce((a, b) => a + b, 0)
+const sum = (balances: Balances) => Table.reduce(balances, 0, (total, balance) => total + balance)
 
 it.effect("clusters under faults neither make nor lose money", () =>
   Simulation.check(
@@ -39,7 +40,7 @@ it.effect("clusters under faults neither make nor lose money", () =>
       },
       query: (draws) => draws.pick(["ada", "ben", "cleo", "dan"]),
       invariant: {
-        "no account is overdrawn": (balances) => [...balances.values()].every((balance) => balance >= 0),
+        "no account is overdrawn": (balances) => Table.every(balances, (balance) => balance >= 0),
         "only a deposit changes the sum": (balances, { before, command }) =>
           sum(balances) - sum(before) === (command._tag === "Deposit" ? command.amount : 0)
       }

@@ -1,8 +1,16 @@
-import { Console, Effect, Schema } from "effect"
-import { StateMachine } from "titan-raft"
+import { Console, Effect, Option, Schema } from "effect"
+import { StateMachine, Table } from "titan-raft"
 import { TestCluster } from "titan-raft/testing"
 
 const Amount = Schema.Int.check(Schema.isGreaterThan(0))
+
+const Balances = Table.schema(Schema.String, Schema.Finite)
+export type Balances = typeof Balances.Type
+
+const balanceOf = (balances: Balances, account: string) => Option.getOrElse(Table.get(balances, account), () => 0)
+
+const add = (balances: Balances, account: string, amount: number) =>
+  Table.set(balances, account, balanceOf(balances, account) + amount)
 
 /**
  * Accounts and their balances. `apply` decides whether there is enough money for a transfer, so
@@ -16,19 +24,15 @@ export const Bank = StateMachine.make({
   result: Schema.Literals(["done", "too little money"]),
   query: Schema.String,
   answer: Schema.Finite,
-  state: Schema.ReadonlyMap(Schema.String, Schema.Finite),
-  initial: new Map<string, number>(),
+  state: Balances,
+  initial: Table.empty(),
   apply: (balances, command) => {
-    const after = new Map(balances)
-    const add = (account: string, amount: number) => after.set(account, (after.get(account) ?? 0) + amount)
-    if (command._tag === "Transfer") {
-      if ((balances.get(command.from) ?? 0) < command.amount) return { state: balances, result: "too little money" }
-      add(command.from, -command.amount)
-    }
-    add(command.to, command.amount)
-    return { state: after, result: "done" }
+    const credited = add(balances, command.to, command.amount)
+    if (command._tag === "Deposit") return { state: credited, result: "done" }
+    if (balanceOf(balances, command.from) < command.amount) return { state: balances, result: "too little money" }
+    return { state: add(credited, command.from, -command.amount), result: "done" }
   },
-  respond: (balances, account) => balances.get(account) ?? 0
+  respond: balanceOf
 })
 
 export const program = Effect.gen(function*() {

@@ -1,21 +1,21 @@
 /** The rules of the newest version. They are pure, and never see a repeated request. */
-import { HashMap, Result, Schema } from "effect"
-import { Machine } from "titan-raft"
+import { Result, Schema } from "effect"
+import { Machine, Table } from "titan-raft"
 import { EarlierLive } from "./earlier.ts"
 import { balanceMax, Frozen, Insufficient, NoAccount, OverLimit, Transferred, Wallet } from "./wallet.ts"
 
 const Account = Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })
 type Account = typeof Account.Type
 
-const State = Schema.Struct({ accounts: Schema.HashMap(Schema.String, Account), transfers: Schema.Int })
+const State = Schema.Struct({ accounts: Table.schema(Schema.String, Account), transfers: Schema.Int })
 type State = typeof State.Type
 
 const find = ({ accounts }: State, account: string) =>
-  Result.fromOption(HashMap.get(accounts, account), () => new NoAccount({ account }))
+  Result.fromOption(Table.get(accounts, account), () => new NoAccount({ account }))
 
 const put = (state: State, name: string, account: Account): State => ({
   ...state,
-  accounts: HashMap.set(state.accounts, name, account)
+  accounts: Table.set(state.accounts, name, account)
 })
 
 const credit = (old: Account, cents: number): Result.Result<Account, OverLimit> =>
@@ -31,7 +31,7 @@ const debit = (old: Account, cents: number): Result.Result<Account, Frozen | Ins
 
 const V3 = Machine.fromContract(Wallet).implement({
   state: State,
-  initial: { accounts: HashMap.empty(), transfers: 0 },
+  initial: { accounts: Table.empty(), transfers: 0 },
   roles: { Freeze: "admin" },
   shrinks: ["Withdraw", "Freeze"]
 })({
@@ -56,7 +56,9 @@ const V3 = Machine.fromContract(Wallet).implement({
   Freeze: (state, { account, isFrozen }) =>
     Result.map(find(state, account), (old) => ({ state: put(state, account, { ...old, isFrozen }) })),
   Balance: (state, { account }) => Result.map(find(state, account), ({ balance }) => balance),
-  Count: ({ accounts }) => Result.succeed(HashMap.size(accounts))
+  Count: ({ accounts }) => Result.succeed(Table.size(accounts))
 })
 
-export const WalletLive = Machine.upgrade(EarlierLive, V3, { state: (accounts) => ({ accounts, transfers: 0 }) })
+export const WalletLive = Machine.upgrade(EarlierLive, V3, {
+  state: (accounts) => ({ accounts: Table.fromIterable(accounts), transfers: 0 })
+})

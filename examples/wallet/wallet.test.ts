@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
-import { Effect, HashMap } from "effect"
+import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { Machine } from "titan-raft"
+import { Machine, Table } from "titan-raft"
 import { Simulation, TestCluster } from "titan-raft/testing"
 import { EarlierLive } from "./earlier.ts"
 import { WalletLive } from "./handlers.ts"
@@ -49,7 +49,7 @@ it.effect("the old client works throughout the deployment, and the new one pays 
 
 it.effect("no account is overdrawn under random faults and deployments", () =>
   Simulation.check(WalletLive, {
-    invariant: ({ accounts }) => HashMap.every(accounts, ({ balance }) => balance >= 0)
+    invariant: ({ accounts }) => Table.every(accounts, ({ balance }) => balance >= 0)
   }, {
     firstSeed: 2,
     seeds: 1,
