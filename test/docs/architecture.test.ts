@@ -30,7 +30,7 @@ describe("the architecture", () => {
   it("has only the services and their public modules at the top of their folder", () => {
     assert.sameMembers(
       globSync("*.ts", { cwd: join(root, "src/services") }),
-      ["LiveQuery", "Machine", "RaftClient", "RaftNode", "SortedMap", "StateMachine", "Storage", "Transport"]
+      ["LiveQuery", "Machine", "RaftClient", "RaftNode", "SortedMap", "StateMachine", "Storage", "Table", "Transport"]
         .map((name) => `${name}.ts`)
     )
   })

@@ -82,12 +82,14 @@ describe("a Table", () => {
     assert.throws(() => Table.schema(Schema.Trim, Schema.Int), TypeError, "has a transformation")
   })
 
-  it("finds its keys while its index splits, also in a table from before that", () => {
+  it("finds its keys while its index grows and shrinks, also in the tables from before that", () => {
     const old = numbers(3000)
     const grown = Table.setMany(old, Array.from({ length: 20_000 }, (_, i) => [-1 - i, i] as const))
     const shrunk = Table.removeMany(grown, Table.keys(old))
-    for (const table of [old, grown, shrunk]) {
-      assert.isTrue(Table.every(grown, (_, key) => Table.has(table, key) === (table !== (key < 0 ? old : shrunk))))
+    const few = Table.removeMany(shrunk, Table.keys(Table.filter(shrunk, (i) => i >= 300)))
+    const ranges = [[old, 0, 2999], [grown, -20_000, 2999], [shrunk, -20_000, -1], [few, -300, -1]] as const
+    for (const [table, min, max] of ranges) {
+      assert.isTrue(Table.every(grown, (_, key) => Table.has(table, key) === (key >= min && key <= max)))
     }
   })
 })
@@ -139,8 +141,10 @@ describe("tables that share their rows", () => {
       for (let step = 0; step < 1000; step++) {
         const old = kept[below(kept.length)] ?? assert.fail()
         const next = written(below(20) === 0 ? old : state, below(15) === 0 ? below(150) : below(4), keys, below)
-        const key = below(keys)
-        assert.strictEqual(Option.getOrUndefined(Table.get(old.table, key)), new Map(old.rows).get(key))
+        for (const key of [below(keys), below(keys), below(keys)]) {
+          const row = old.rows.find(([id]) => id === key)?.[1]
+          assert.strictEqual(Option.getOrUndefined(Table.get(old.table, key)), row)
+        }
         if (below(5) === 0) assertRows([...old.table], old)
         if (below(50) === 0) closeAll()
         if (below(3) === 0) kept[below(kept.length)] = next

@@ -82,6 +82,7 @@ const containers: ReadonlyArray<(a: Generated, b: Generated) => Generated> = [
   (a) => ({ schema: Schema.ReadonlyMap(Schema.String, a.schema), value: () => new Map(pairs(texts, a)) }),
   (a) => ({ schema: Schema.HashMap(Colliding, a.schema), value: () => HashMap.fromIterable(pairs(colliding, a)) }),
   (a) => ({ schema: SortedMap.schema(Schema.String, a.schema), value: () => SortedMap.fromIterable(pairs(texts, a)) }),
+  (a) => ({ schema: Table.schema(Schema.String, a.schema), value: () => Table.fromIterable(pairs(texts, a)) }),
   (a) => ({ schema: Schema.Option(a.schema), value: () => pick([Option.none(), Option.some(a.value())]) }),
   (a) => ({ schema: Schema.suspend(() => a.schema), value: a.value }),
   (a) => ({ schema: Schema.Redacted(a.schema), value: () => Redacted.make(a.value()) }),

@@ -6,6 +6,7 @@ import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { isSorted } from "../sorted/SortedTree.ts"
+import { isTable } from "../table/TableVersion.ts"
 import { describePath } from "./Conversion.ts"
 import { Unstorable } from "./Tree.ts"
 
@@ -17,7 +18,7 @@ type Key = string | number
 /** Lists the parts of an object. It runs no getter, because a getter may throw. */
 function* partsOf(value: object): Generator<readonly [Key, unknown]> {
   let at = 0
-  if (value instanceof Map || HashMap.isHashMap(value) || isSorted(value)) {
+  if (value instanceof Map || HashMap.isHashMap(value) || isSorted(value) || isTable(value)) {
     for (const [key, part] of value as Iterable<readonly [unknown, unknown]>) {
       const name = typeof key === "string" || typeof key === "number" ? key : `entry ${at++}`
       yield [name, key]

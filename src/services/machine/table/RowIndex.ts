@@ -9,6 +9,22 @@
 /** Differs between processes, so that no client can choose keys that collide. No order uses it. */
 const seed = Math.floor(Math.random() * 2 ** 30)
 
+/**
+ * An *entry* is a row's slot times `hashes`, plus its key's hash. That fills the 53 bits of a
+ * number. Typed arrays would be simpler, but V8 answers the copying of many with a long pause.
+ */
+const hashBits = 27
+const hashes = 2 ** hashBits
+
+export const rowsMax: number = 2 ** 53 / hashes
+
+/** Marks a free place. It is a fraction, so that V8 stores every shard as unboxed numbers. */
+const free = -0.5
+
+const hashIn = (entry: number): number => entry & hashes - 1
+
+const slotIn = (entry: number): number => entry / hashes | 0
+
 const hashOf = (key: unknown): number => {
   let hash = seed
   if (typeof key === "number" && (key | 0) === key) hash = Math.imul(hash ^ key, 0x9e37_79b1)
@@ -20,39 +36,54 @@ const hashOf = (key: unknown): number => {
     }
   }
   hash = Math.imul(hash ^ hash >>> 16, 0x85eb_ca6b)
-  return hash ^ hash >>> 13
+  return (hash ^ hash >>> 13) & hashes - 1
 }
 
-/**
- * A shard begins with *places* for linear probing. Each has a key's hash, and its slot plus 1, or 0
- * if it is empty. Three numbers follow, which these constants count from the end.
- */
-type Shard = Int32Array
-
-const countAt = 3
-/** The number of leading bits that the hashes in the shard have in common. */
-const depthAt = 2
-/** The generation of the index that has made the shard. Only that index may change it. */
-const generationAt = 1
-
-const placesMin = 4
+const placesMin = 8
 const placesMax = 512
-/** A shard of this depth grows instead of splitting, so that equal hashes can't fill the memory. */
-const depthMax = 20
+/** A shard of this depth grows instead of splitting, because the other bits choose its places. */
+const depthMax = hashBits - Math.log2(placesMax)
 
-const read = (shard: Shard, fromEnd: number): number => shard[shard.length - fromEnd] as number
+/** A hash table with linear probing. */
+class Shard {
+  readonly places: Array<number>
+  /** The number of leading bits that the hashes in the shard have in common. */
+  readonly depth: number
+  /** The generation of the index that has made the shard. Only that index may change it. */
+  readonly generation: number
+  count: number
 
-const placesOf = (shard: Shard): number => shard.length - countAt >> 1
+  constructor(places: Array<number>, depth: number, generation: number, count: number) {
+    this.places = places
+    this.depth = depth
+    this.generation = generation
+    this.count = count
+  }
 
-const maskOf = (shard: Shard): number => shard.length - countAt - 2
+  add(entry: number): void {
+    const { places } = this
+    const mask = places.length - 1
+    let place = entry & mask
+    while (places[place] !== free) place = place + 1 & mask
+    places[place] = entry
+    this.count++
+  }
 
-const enter = (shard: Shard, hash: number, slotPlusOne: number): void => {
-  const mask = maskOf(shard)
-  let place = hash & mask
-  while (shard[place + 1] !== 0) place = place + 2 & mask
-  shard[place] = hash
-  shard[place + 1] = slotPlusOne
-  shard[shard.length - countAt] = read(shard, countAt) + 1
+  remove(entry: number): void {
+    const { places } = this
+    const mask = places.length - 1
+    let gap = entry & mask
+    while (places[gap] !== entry) gap = gap + 1 & mask
+    // Close the gap, so that no search ends too early.
+    for (let place = gap + 1 & mask; places[place] !== free; place = place + 1 & mask) {
+      const moved = places[place] as number
+      if ((place - (moved & mask) & mask) < (place - gap & mask)) continue
+      places[gap] = moved
+      gap = place
+    }
+    places[gap] = free
+    this.count--
+  }
 }
 
 interface Keys {
@@ -73,66 +104,68 @@ export class RowIndex {
   }
 
   #emptyShard(places: number, depth: number): Shard {
-    const shard = new Int32Array(2 * places + countAt)
-    shard[shard.length - depthAt] = depth
-    shard[shard.length - generationAt] = this.#generation
-    return shard
-  }
-
-  /** Shifts twice, because a shift by 32 bits does nothing. */
-  #numberOf(hash: number): number {
-    return hash >>> 1 >>> 31 - this.#depth
+    return new Shard(new Array<number>(places).fill(free), depth, this.#generation, 0)
   }
 
   #shardOf(hash: number): Shard {
-    return this.#shards[this.#numberOf(hash)] as Shard
+    return this.#shards[hash >> hashBits - this.#depth] as Shard
   }
 
   /** Makes `shard` the one for `hash`, and for all hashes with the same leading bits. */
   #install(shard: Shard, hash: number): Shard {
-    const width = 1 << this.#depth - read(shard, depthAt)
-    const first = this.#numberOf(hash) & -width
+    const width = 1 << this.#depth - shard.depth
+    const first = hash >> hashBits - this.#depth & -width
     this.#shards.fill(shard, first, first + width)
     return shard
   }
 
   #ownShardOf(hash: number): Shard {
     const shard = this.#shardOf(hash)
-    if (read(shard, generationAt) === this.#generation) return shard
-    const copy = shard.slice()
-    copy[copy.length - generationAt] = this.#generation
-    return this.#install(copy, hash)
+    if (shard.generation === this.#generation) return shard
+    return this.#install(new Shard(shard.places.slice(), shard.depth, this.#generation, shard.count), hash)
   }
 
-  /** Replaces the shard for `hash` with a larger one, or with two. */
-  #grow(hash: number): void {
-    const old = this.#shardOf(hash)
-    const places = placesOf(old)
-    const depth = read(old, depthAt)
-    if (places < placesMax || depth === depthMax) this.#install(this.#emptyShard(2 * places, depth), hash)
+  /** Adds the entries of a shard that has been replaced. */
+  #addAll({ places }: Shard): void {
+    for (const entry of places) if (entry !== free) this.#shardOf(hashIn(entry)).add(entry)
+  }
+
+  /** Replaces a full shard with a larger one, or with two. */
+  #grow(old: Shard, hash: number): void {
+    const { depth, places: { length } } = old
+    if (length < placesMax || depth === depthMax) this.#install(this.#emptyShard(2 * length, depth), hash)
     else {
       if (depth === this.#depth) {
         const shards = this.#shards
         this.#shards = Array.from({ length: 2 * shards.length }, (_, i) => shards[i >> 1] as Shard)
         this.#depth++
       }
-      this.#install(this.#emptyShard(places, depth + 1), hash)
-      this.#install(this.#emptyShard(places, depth + 1), hash ^ 1 << 31 - depth)
+      this.#install(this.#emptyShard(length, depth + 1), hash)
+      this.#install(this.#emptyShard(length, depth + 1), hash ^ hashes >> depth + 1)
     }
-    for (let place = 0; place < 2 * places; place += 2) {
-      const moved = old[place] as number
-      if (old[place + 1] !== 0) enter(this.#shardOf(moved), moved, old[place + 1] as number)
-    }
+    this.#addAll(old)
+  }
+
+  /** Joins a shard with the other half of its split if both are nearly empty, to free memory. */
+  #shrink(shard: Shard, hash: number): void {
+    const { count, depth } = shard
+    if (depth === 0 || count > placesMax / 8) return
+    const other = this.#shardOf(hash ^ hashes >> depth)
+    if (other.depth !== depth || other.count > placesMax / 4) return
+    this.#install(this.#emptyShard(placesMax, depth - 1), hash)
+    this.#addAll(shard)
+    this.#addAll(other)
   }
 
   /** Returns the slot of a key, or -1. */
   find(key: unknown, keys: Keys): number {
     const hash = hashOf(key)
-    const shard = this.#shardOf(hash)
-    const mask = maskOf(shard)
-    for (let place = hash & mask;; place = place + 2 & mask) {
-      const slot = (shard[place + 1] as number) - 1
-      if (slot < 0 || (shard[place] === hash && keys.keyAt(slot) === key)) return slot
+    const { places } = this.#shardOf(hash)
+    const mask = places.length - 1
+    for (let place = hash & mask;; place = place + 1 & mask) {
+      const entry = places[place] as number
+      if (entry === free) return -1
+      if (hashIn(entry) === hash && keys.keyAt(slotIn(entry)) === key) return slotIn(entry)
     }
   }
 
@@ -140,8 +173,8 @@ export class RowIndex {
   add(key: unknown, slot: number): void {
     const hash = hashOf(key)
     const shard = this.#shardOf(hash)
-    if (4 * read(shard, countAt) < 3 * placesOf(shard)) return enter(this.#ownShardOf(hash), hash, slot + 1)
-    this.#grow(hash)
+    if (4 * shard.count < 3 * shard.places.length) return this.#ownShardOf(hash).add(slot * hashes + hash)
+    this.#grow(shard, hash)
     this.add(key, slot)
   }
 
@@ -149,17 +182,7 @@ export class RowIndex {
   remove(key: unknown, slot: number): void {
     const hash = hashOf(key)
     const shard = this.#ownShardOf(hash)
-    const mask = maskOf(shard)
-    let gap = hash & mask
-    while (shard[gap + 1] !== slot + 1) gap = gap + 2 & mask
-    // Close the gap, so that no search ends too early.
-    for (let place = gap + 2 & mask; shard[place + 1] !== 0; place = place + 2 & mask) {
-      if ((place - ((shard[place] as number) & mask) & mask) < (place - gap & mask)) continue
-      shard[gap] = shard[place] as number
-      shard[gap + 1] = shard[place + 1] as number
-      gap = place
-    }
-    shard[gap + 1] = 0
-    shard[shard.length - countAt] = read(shard, countAt) - 1
+    shard.remove(slot * hashes + hash)
+    this.#shrink(shard, hash)
   }
 }

@@ -6,7 +6,7 @@
  * removed one. So the order depends only on the writes, and a snapshot keeps it. It must never
  * change, because stored logs depend on it.
  */
-import { RowIndex } from "./RowIndex.ts"
+import { RowIndex, rowsMax } from "./RowIndex.ts"
 
 /** Stands for the key and the value of an empty slot. A program may load this module twice. */
 export const missing: unique symbol = Symbol.for("titan/Table/missing")
@@ -45,7 +45,7 @@ let captures = 0
 
 /**
  * Closes all stores, so that the next write to each goes to a copy. Call it when slow work, such as
- * a snapshot, takes a state. Otherwise that work would have to undo all writes since then, in one
+ * a snapshot, takes a state. Otherwise that work would have to read all writes since then, in one
  * long pause. No result depends on it.
  */
 export const closeAll = (): void => void captures++
@@ -119,6 +119,7 @@ export class RowStore {
   }
 
   #reindex(slot: number, oldKey: unknown, key: unknown): void {
+    if (slot >= rowsMax) throw new Error(`a Table holds at most ${rowsMax} rows; remove some, or use several tables`)
     const index = this.#indexed()
     this.#index = undefined
     this.#lastKey = missing

@@ -3,9 +3,9 @@
  * before a certain write. So `set` changes the store in place, and the old table still has its old
  * rows, whoever keeps it and for however long.
  *
- * An old table looks for a row among the few later writes first. Before it is written or iterated,
- * it undoes them, as after a failed command. If there are many, it does that in a copy of the
- * store. These paths differ only in speed, so servers agree whichever they take.
+ * An old table looks for a row among the later writes first (`LaterWrites.ts`). Before it is
+ * written, as after a failed command, it undoes them. If there are many, it does that in a copy of
+ * the store. These paths differ only in speed, so servers agree whichever they take.
  */
 import * as Equal from "effect/Equal"
 import * as Hash from "effect/Hash"
@@ -15,17 +15,35 @@ import * as Predicate from "effect/Predicate"
 import type { Kind } from "../encoding/MapSchema.ts"
 import { tableId } from "../encoding/SchemaLayout.ts"
 import { tally } from "../sorted/SortedTree.ts"
+import * as LaterWrites from "./LaterWrites.ts"
 import { missing, RowStore, type Visit, type Write } from "./RowStore.ts"
 
 const TypeId = "~titan/Table"
 
-/** A table that is more writes behind than this gets a store of its own when it is used. */
+/** A table that is more writes behind than this gets a store of its own when it is written. */
 const behindMax = 64
 
 /** The number of rows that `pages` yields at a time. */
 export const pageRows = 1024
 
 export type Page<K, V> = readonly [keys: ReadonlyArray<K>, values: ReadonlyArray<V>]
+
+/** Is no part of the generator, because V8 optimizes a plain loop better. */
+const pageOf = <K, V>(
+  store: RowStore,
+  first: number,
+  count: number,
+  later?: ReadonlyMap<number, Write>
+): Page<K, V> => {
+  const keys = new Array<K>(count)
+  const values = new Array<V>(count)
+  for (let i = 0; i < count; i++) {
+    const write = later?.get(first + i)
+    keys[i] = (write === undefined ? store.keyAt(first + i) : write.oldKey) as K
+    values[i] = (write === undefined ? store.valueAt(first + i) : write.oldValue) as V
+  }
+  return [keys, values]
+}
 
 /** Deep comparisons, such as `assert.deepStrictEqual`, look only at own properties. */
 const shownRows: PropertyDescriptor = {
@@ -40,6 +58,7 @@ export class Table<K, V> extends Inspectable.Class {
   #store: RowStore
   /** The first write that this table lacks. */
   #next: Write
+  #later: LaterWrites.ByKey | undefined
   readonly #size: number
 
   constructor(store: RowStore) {
@@ -62,7 +81,7 @@ export class Table<K, V> extends Inspectable.Class {
     return this.#store.head.number - this.#next.number > behindMax
   }
 
-  /** Returns a store that has exactly this table's rows, until another table is used. */
+  /** Returns a store that has exactly this table's rows, until another table is written. */
   #settled(): RowStore {
     const old = this.#store
     if (this.#next === old.head) return old
@@ -70,6 +89,7 @@ export class Table<K, V> extends Inspectable.Class {
     store.undo(this.#next)
     this.#store = store
     this.#next = store.head
+    this.#later = undefined
     return store
   }
 
@@ -80,13 +100,12 @@ export class Table<K, V> extends Inspectable.Class {
 
   /** Returns the value of a checked key, or `missing`. */
   find(key: K): V | typeof missing {
-    const store = this.#isFarBehind ? this.#settled() : this.#store
-    for (let write = this.#next; write.next !== undefined; write = write.next) {
-      if (write.oldKey === key) return write.oldValue as V
-      if (write.key === key) return missing
-    }
-    const slot = store.slotOf(key)
-    return slot < 0 ? missing : store.valueAt(slot) as V
+    const old = this.#isFarBehind
+      ? (this.#later ??= new LaterWrites.ByKey(this.#next)).find(key)
+      : LaterWrites.valueBefore(this.#next, key)
+    if (old !== LaterWrites.untouched) return old as V
+    const slot = this.#store.slotOf(key)
+    return slot < 0 ? missing : this.#store.valueAt(slot) as V
   }
 
   with(key: K, value: V): Table<K, V> {
@@ -105,21 +124,13 @@ export class Table<K, V> extends Inspectable.Class {
     return new Table(store)
   }
 
-  #pageAt(first: number): Page<K, V> {
-    const store = this.#settled()
-    const count = Math.min(pageRows, this.#size - first)
-    const keys = new Array<K>(count)
-    const values = new Array<V>(count)
-    for (let i = 0; i < count; i++) {
-      keys[i] = store.keyAt(first + i) as K
-      values[i] = store.valueAt(first + i) as V
-    }
-    return [keys, values]
-  }
-
   /** Yields all rows in order, in new arrays. Only the last page has fewer than `pageRows`. */
   *pages(): Generator<Page<K, V>, void> {
-    for (let first = 0; first < this.#size; first += pageRows) yield this.#pageAt(first)
+    const store = this.#store
+    const later = new LaterWrites.BySlot(this.#next)
+    for (let first = 0; first < this.#size; first += pageRows) {
+      yield pageOf(store, first, Math.min(pageRows, this.#size - first), later.from(first))
+    }
   }
 
   /**

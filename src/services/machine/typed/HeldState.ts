@@ -34,6 +34,15 @@ export class HeldState<S> {
     return this.#state
   }
 
+  /**
+   * Takes the state with which this version begins. If it is the frozen state of `previous`, it
+   * isn't walked again, because a walk must remember all frozen objects, with a long pause.
+   */
+  takeOver(state: S, previous: HeldState<unknown>): void {
+    this.#isFrozen = !this.#isPlainObject && previous.#isFrozen && Object.is(state, previous.#state)
+    this.#state = state
+  }
+
   protected get needsFreezing(): boolean {
     return !this.#isFrozen && !this.#isPlainObject
   }

@@ -9,7 +9,7 @@ import * as Random from "effect/Random"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
-import { Machine, SortedMap, StorageMemory } from "../../../../src/index.ts"
+import { Machine, SortedMap, StorageMemory, Table } from "../../../../src/index.ts"
 import { Freezer } from "../../../../src/services/machine/guards/FrozenState.ts"
 import * as SlicedWork from "../../../../src/services/scheduling/SlicedWork.ts"
 import { inCluster } from "../../node/comparedCluster.ts"
@@ -31,6 +31,7 @@ describe("freezing", () => {
     ["the key of a HashMap", (leaf) => HashMap.make([leaf, 1])],
     ["a HashSet", (leaf) => HashSet.make(leaf)],
     ["a SortedMap", (leaf) => SortedMap.fromIterable([[1, leaf]])],
+    ["a Table", (leaf) => Table.make([1, leaf])],
     ["a Map and a Set", (leaf) => new Map([[1, new Set([leaf])]])],
     ["an Option and a Result", (leaf) => Option.some(Result.fail(leaf))],
     ["a Chunk", (leaf) => Chunk.append(Chunk.make(1, 2), leaf)],
@@ -76,6 +77,16 @@ describe("freezing", () => {
         state = next
       }
     }).pipe(Random.withSeed(1)))
+
+  it("freezes a large Table in slices", () => {
+    const rows = Array.from({ length: 20_000 }, (_, i) => [i, { i }] as const)
+    const frozenAfterEach = Array.from(
+      Freezer.whole(Table.fromIterable(rows)),
+      () => rows.filter(([, row]) => Object.isFrozen(row)).length
+    )
+    assert.isBelow(frozenAfterEach[0] ?? Infinity, 6000)
+    assert.isTrue(rows.every(([, row]) => Object.isFrozen(row)))
+  })
 
   it("doesn't change what the methods of a long array return", () => {
     const plain = Array.from({ length: 200 }, (_, i) => i)

@@ -5,6 +5,7 @@ import * as Stream from "effect/Stream"
 import { latestEncodings } from "../../../../src/services/machine/state/LevelRules.ts"
 import { make } from "../../../../src/services/machine/state/StateContent.ts"
 import * as SortedMap from "../../../../src/services/SortedMap.ts"
+import * as Table from "../../../../src/services/Table.ts"
 
 const cycle: Record<string, unknown> = {}
 cycle["next"] = cycle
@@ -15,6 +16,7 @@ const cases: ReadonlyArray<readonly [string, Schema.Codec<unknown, unknown>, unk
   ["a function", Schema.Array(Schema.Int), [1, Math.round], "[1]"],
   ["a symbol", Schema.ReadonlyMap(Schema.String, Schema.Int), new Map([["a", Symbol("local")]]), `["a"]`],
   ["an instance", SortedMap.schema(Schema.Int, Schema.Int), SortedMap.fromIterable([[7, new WeakMap()]]), "[7]"],
+  ["a row of a Table", Table.schema(Schema.Int, Schema.Int), Table.make([7, new WeakMap()]), "[7]"],
   ["a cycle under Schema.Unknown", Schema.Unknown, [cycle], `[0]["next"]`],
   ["a cycle under a recursive schema", Node, cycle, `["next"]`]
 ]
