@@ -253,5 +253,27 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/machine/state/Blocks.test.ts"],
     property: /differ only before sorting/
+  },
+  {
+    id: "TB1",
+    rule: "machines",
+    bug: "a table keeps the writes of a failed command",
+    file: "src/services/machine/table/TableVersion.ts",
+    find: "store.undo(this.#next)",
+    replace: "store.undo(store.head)",
+    caughtBy: "tests",
+    tests: ["test/services/Table.test.ts"],
+    property: /keep their own rows/
+  },
+  {
+    id: "TB2",
+    rule: "machines",
+    bug: "a store goes on writing to the pages that its copy shares",
+    file: "src/services/machine/table/RowStore.ts",
+    find: "from.#mark = {}",
+    replace: "this.#mark = from.#mark",
+    caughtBy: "tests",
+    tests: ["test/services/Table.test.ts"],
+    property: /keep their own rows/
   }
 ]

@@ -75,7 +75,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "a snapshot of a reducer contains another state than that at the time of taking it",
     file: "src/services/machine/versions/RunningVersion.ts",
-    find: "const state = content.write(held.state,",
+    find: "const state = content.write(held.capture(),",
     replace: "const state = content.write(this.current.definition.reducer.initial,",
     caughtBy: "tests",
     tests: ["test/services/StateMachine.test.ts"],

@@ -1,6 +1,6 @@
 /**
- * Builds the schema of a `SortedMap` or a `Table`. Snapshots also use this schema, with untyped keys
- * and values, to store a map that the program's own schema refuses (`RawValues.ts`).
+ * Builds the schema of a `SortedMap` or a `Table`. Snapshots also use this schema, with untyped
+ * keys and values, to store a map that the program's own schema refuses (`RawValues.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

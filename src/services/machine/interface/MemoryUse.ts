@@ -22,8 +22,8 @@ export interface MemoryUser {
    */
   readonly pairBytes?: () => number
   /**
-   * Returns how many entries commands have added to sorted maps and tables, minus those removed. The
-   * count may include entries of temporary maps, which are not in the state.
+   * Returns how many entries commands have added to sorted maps and tables, minus those removed.
+   * The count may include entries of temporary maps, which are not in the state.
    */
   readonly addedEntries?: () => number
   /** Returns the number and the total size of the commands that the machine has applied. */

@@ -104,7 +104,7 @@ export class RowIndex {
   }
 
   #emptyShard(places: number, depth: number): Shard {
-    return new Shard(new Array<number>(places).fill(free), depth, this.#generation, 0)
+    return new Shard(Array<number>(places).fill(free), depth, this.#generation, 0)
   }
 
   #shardOf(hash: number): Shard {

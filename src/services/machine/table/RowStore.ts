@@ -165,7 +165,7 @@ export class RowStore {
   undo(first: Write): void {
     const writes: Array<Write> = []
     for (let write = first; write.next !== undefined; write = write.next) writes.push(write)
-    for (const { oldKey, oldValue, slot } of writes.reverse()) this.put(slot, oldKey, oldValue)
+    for (const { oldKey, oldValue, slot } of writes.toReversed()) this.put(slot, oldKey, oldValue)
   }
 
   /** Calls `visit` for each value in a slot that `first` or a later write has changed. */

@@ -35,8 +35,8 @@ const pageOf = <K, V>(
   count: number,
   later?: ReadonlyMap<number, Write>
 ): Page<K, V> => {
-  const keys = new Array<K>(count)
-  const values = new Array<V>(count)
+  const keys = Array<K>(count)
+  const values = Array<V>(count)
   for (let i = 0; i < count; i++) {
     const write = later?.get(first + i)
     keys[i] = (write === undefined ? store.keyAt(first + i) : write.oldKey) as K
