@@ -10,7 +10,7 @@ import { describe, Malformed } from "../machine/encoding/Reply.ts"
 import { allParts } from "../machine/encoding/SchemaLayout.ts"
 import * as FilledFields from "../machine/keys/FilledFields.ts"
 import { type MachineError, wrap } from "./MachineError.ts"
-import { countedTag, type Procedure, requestOf } from "./Procedures.ts"
+import { type AnyRequest, countedTag, type Procedure, requestOf } from "./Procedures.ts"
 
 /**
  * Returns true if the schema's `make` does more than copy this field: if `make` fills in a default,
@@ -19,7 +19,7 @@ import { countedTag, type Procedure, requestOf } from "./Procedures.ts"
 const isConstructed = (ast: SchemaAST.AST): boolean =>
   ast.context?.constructorDefault !== undefined || (ast._tag === "Declaration" && ast.encoding !== undefined)
 
-type Constructor = (payload: object | undefined) => Effect.Effect<object | void, MachineError>
+type Constructor = (payload: object | undefined) => Effect.Effect<AnyRequest, MachineError>
 
 const refuse = (problem: string): Effect.Effect<never, MachineError> =>
   Effect.fail(wrap(new Malformed({ message: `not applied: ${problem}`, reason: "Unencodable" })))
@@ -28,25 +28,31 @@ const refuse = (problem: string): Effect.Effect<never, MachineError> =>
 const hasCountedTag = Symbol()
 
 /**
- * Returns a function that builds a payload with the schema's `make`. Returns `undefined` if the
- * payload has no default, no class and no check of the whole struct, because encoding it then does
- * all that `make` would. A check of the whole struct needs `make`, because the encoding runs that
- * check only after `_tag` has been added, and never on the payload alone.
+ * Returns a function that builds a payload with the schema's `make`, and adds its `_tag`. Returns
+ * `undefined` if the payload has no default, no class and no check of the whole struct, because
+ * encoding it then does all that `make` would. A check of the whole struct needs `make`, because
+ * the encoding runs that check only after `_tag` has been added, and never on the payload alone.
  */
 export const constructorOf = (procedure: Procedure): Constructor | undefined => {
   const { _tag, payloadSchema } = procedure
   const { ast } = payloadSchema
   if (ast.checks === undefined && !allParts(ast).some(isConstructed)) return undefined
   const isRequest = ast.checks && Schema.is(requestOf(procedure))
-  const hasDefaults = allParts(ast).some(FilledFields.defaultOf)
-  const noted = (given: object | undefined, made: object | void): object | void =>
-    hasDefaults ? FilledFields.noted(made, FilledFields.find(ast, given, made)) : made
-  const construct = (payload: object | undefined): Effect.Effect<object | void | typeof hasCountedTag, unknown> =>
-    Effect.map(
-      Effect.suspend(() => payloadSchema.makeEffect({ ...payload })),
-      (made) => isRequest?.({ ...made, _tag }) === false ? hasCountedTag : noted(payload, made)
-    )
-  const finish = (exit: Exit.Exit<object | void | typeof hasCountedTag, unknown>): ReturnType<Constructor> => {
+  const hasDefaults = FilledFields.hasDefaults(ast)
+  const requestFrom = (given: object | undefined, made: object | void): AnyRequest | typeof hasCountedTag => {
+    const request = { ...made, _tag }
+    if (isRequest?.(request) === false) return hasCountedTag
+    return hasDefaults ? FilledFields.noted(request, FilledFields.find(ast, given, made)) : request
+  }
+  // The result is usually an `Exit` already, and then needs no fiber.
+  const construct = (payload: object | undefined): Effect.Effect<AnyRequest | typeof hasCountedTag, unknown> => {
+    try {
+      return Effect.mapEager(payloadSchema.makeEffect({ ...payload }), (made) => requestFrom(payload, made))
+    } catch (cause) {
+      return Effect.die(cause)
+    }
+  }
+  const finish = (exit: Exit.Exit<AnyRequest | typeof hasCountedTag, unknown>): ReturnType<Constructor> => {
     if (Exit.isSuccess(exit)) {
       return exit.value === hasCountedTag
         ? refuse(countedTag(_tag))
@@ -55,7 +61,9 @@ export const constructorOf = (procedure: Procedure): Constructor | undefined => 
     const error = Cause.squash(exit.cause)
     // This error means that a default is asynchronous. Await the fiber that is already computing
     // it, so that retries get the same value.
-    if (Cause.isAsyncFiberError(error)) return Effect.flatMap(Fiber.await(error.fiber as Fiber.Fiber<object>), finish)
+    if (Cause.isAsyncFiberError(error)) {
+      return Effect.flatMap(Fiber.await(error.fiber as Fiber.Fiber<AnyRequest>), finish)
+    }
     const problem = SchemaIssue.isIssue(error) ? new Schema.SchemaError(error).message : describe(error)
     return refuse(`not a payload of ${_tag}: ${problem}`)
   }

@@ -9,6 +9,7 @@ import * as Equal from "effect/Equal"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import type * as SchemaAST from "effect/SchemaAST"
+import { allParts } from "../encoding/SchemaLayout.ts"
 
 /** The paths of the fields, such as `/items/0/id`. */
 export type Filled = ReadonlyArray<string>
@@ -29,27 +30,38 @@ export const isGenerated = (ast: SchemaAST.AST): boolean => {
   return byDefault !== undefined && !Exit.isExit(byDefault)
 }
 
+const withDefaults = new WeakMap<SchemaAST.AST, boolean>()
+
+/** Returns true if the schema or any part of it has a default. */
+export const hasDefaults = (ast: SchemaAST.AST): boolean => {
+  let has = withDefaults.get(ast)
+  if (has === undefined) withDefaults.set(ast, has = allParts(ast).some(defaultOf))
+  return has
+}
+
 const partOf = (value: unknown, name: PropertyKey): unknown =>
   Predicate.hasProperty(value, name) ? value[name] : undefined
 
 const contradicts = ({ name, type }: SchemaAST.PropertySignature, made: object): boolean =>
   type._tag === "Literal" && (partOf(made, name) ?? type.literal) !== type.literal
 
-const partsOf = (ast: SchemaAST.AST, made: object): ReadonlyArray<readonly [PropertyKey, SchemaAST.AST]> => {
+const forEachPart = (
+  ast: SchemaAST.AST,
+  made: object,
+  visit: (key: PropertyKey, type: SchemaAST.AST) => void
+): void => {
   if (ast._tag === "Objects") {
     // Skip a member of a union that the value doesn't belong to. It may have another default for a
     // field of the same name.
-    if (ast.propertySignatures.some((field) => contradicts(field, made))) return []
-    return [
-      ...ast.propertySignatures.map(({ name, type }) => [name, type] as const),
-      ...ast.indexSignatures.flatMap(({ type }) => Object.keys(made).map((name) => [name, type] as const))
-    ]
+    if (ast.propertySignatures.some((field) => contradicts(field, made))) return
+    for (const { name, type } of ast.propertySignatures) visit(name, type)
+    for (const { type } of ast.indexSignatures) for (const name of Object.keys(made)) visit(name, type)
+  } else if (ast._tag === "Arrays" && Array.isArray(made)) {
+    made.forEach((_, i) => {
+      const type = ast.elements[i] ?? ast.rest[0]
+      if (type !== undefined) visit(i, type)
+    })
   }
-  if (ast._tag !== "Arrays" || !Array.isArray(made)) return []
-  return made.flatMap((_, i) => {
-    const type = ast.elements[i] ?? ast.rest[0]
-    return type === undefined ? [] : [[i, type] as const]
-  })
 }
 
 /** A field that has a default, with its path and its value in one payload. */
@@ -60,23 +72,30 @@ export interface Field {
   readonly byDefault: Effect.Effect<unknown, unknown>
 }
 
-/**
- * Returns the fields that defaults have filled: those that `made` has and `given` lacks. `given` is
- * the argument of the schema's constructor, and `made` is its result. Without `given`, it returns
- * all fields with a default. It doesn't look inside a transformation.
- */
-export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown, at = ""): ReadonlyArray<Field> => {
-  if (given === made || typeof made !== "object" || made === null || ast.encoding !== undefined) return []
-  if (ast._tag === "Union") return ast.types.flatMap((type) => fieldsOf(type, made, given, at))
-  return partsOf(ast, made).flatMap(([key, type]) => {
+const collect = (found: Array<Field>, ast: SchemaAST.AST, made: unknown, given: unknown, at: string): void => {
+  if (given === made || typeof made !== "object" || made === null || ast.encoding !== undefined) return
+  if (ast._tag === "Union") return ast.types.forEach((type) => collect(found, type, made, given, at))
+  forEachPart(ast, made, (key, type) => {
+    if (!hasDefaults(type)) return
     const supplied = partOf(given, key)
     const value = partOf(made, key)
     const name = String(key)
     const path = `${at}/${name}`
     const byDefault = supplied === undefined && value !== undefined ? defaultOf(type) : undefined
-    const inner = fieldsOf(type, value, supplied, path)
-    return byDefault === undefined ? inner : inner.concat({ name, path, value, byDefault })
+    collect(found, type, value, supplied, path)
+    if (byDefault !== undefined) found.push({ name, path, value, byDefault })
   })
+}
+
+/**
+ * Returns the fields that defaults have filled: those that `made` has and `given` lacks. `given` is
+ * the argument of the schema's constructor, and `made` is its result. Without `given`, it returns
+ * all fields with a default. It doesn't look inside a transformation.
+ */
+export const fieldsOf = (ast: SchemaAST.AST, made: unknown, given?: unknown): ReadonlyArray<Field> => {
+  const found: Array<Field> = []
+  collect(found, ast, made, given, "")
+  return found
 }
 
 /** Returns the paths of the fields that the constructor has added to `given`. */

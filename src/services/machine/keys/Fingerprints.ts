@@ -60,12 +60,23 @@ export const canReduce = ({ ast }: Schema.Top): boolean =>
 const isFlat = (command: unknown): boolean =>
   filledIn(command) === undefined && Object.values(command as object).every(isScalar)
 
+/** Copies the fields in the order of their names, and leaves out those that become `undefined`. */
+const mapSorted = (fields: Fields, change: (value: unknown, name: string) => unknown): Fields => {
+  let copy: Record<string, unknown> = {}
+  for (const name of Object.keys(fields).toSorted()) {
+    const value = change(fields[name], name)
+    if (value === undefined) continue
+    // An assignment to `__proto__` would set the prototype.
+    if (name === "__proto__") copy = { ...copy, [name]: value }
+    else copy[name] = value
+  }
+  return copy
+}
+
 /** Sorts the fields of plain objects, and leaves out those that are `undefined`. */
 const normalized = (value: unknown): unknown => {
   if (Array.isArray(value)) return value.map(normalized)
-  if (!isPlain(value)) return value
-  const names = Object.keys(value).filter((name) => value[name] !== undefined).toSorted()
-  return Object.fromEntries(names.map((name) => [name, normalized(value[name])]))
+  return isPlain(value) ? mapSorted(value, normalized) : value
 }
 
 const sortedBy = <A>(items: Iterable<A>, keyOf: (item: A) => unknown): ReadonlyArray<A> =>
@@ -75,16 +86,30 @@ const sortedBy = <A>(items: Iterable<A>, keyOf: (item: A) => unknown): ReadonlyA
  * Like `normalized`, but also sorts each `Map` and `Set`, and leaves out the `omitted` paths. The
  * result may lack required fields, so encode it with the `loosened` schema.
  */
-const reduced = (value: unknown, omitted: ReadonlySet<string>, path = ""): unknown => {
+const reduced = (value: unknown, omitted: ReadonlySet<string>, path: string): unknown => {
   if (Array.isArray(value)) return value.map((item, i) => reduced(item, omitted, `${path}/${i}`))
-  if (value instanceof Set) return new Set(sortedBy(Array.from(value, sorted), (item) => item))
-  if (value instanceof Map) return new Map(sortedBy(value, ([key]) => key).map(([key, item]) => [key, sorted(item)]))
-  if (!isPlain(value)) return value
-  const kept = Object.keys(value).filter((name) => value[name] !== undefined && !omitted.has(`${path}/${name}`))
-  return Object.fromEntries(kept.toSorted().map((name) => [name, reduced(value[name], omitted, `${path}/${name}`)]))
+  if (!isPlain(value)) return sorted(value)
+  return mapSorted(value, (field, name) => {
+    const inner = `${path}/${name}`
+    return omitted.has(inner) ? undefined : reduced(field, omitted, inner)
+  })
 }
 
-const sorted = (value: unknown): unknown => reduced(value, new Set())
+/** Like `reduced`, but leaves out nothing, and so saves building the paths. */
+const sorted = (value: unknown): unknown => {
+  if (typeof value !== "object") return value
+  if (Array.isArray(value)) return value.map(sorted)
+  if (value instanceof Set) return new Set(sortedBy(Array.from(value, sorted), (item) => item))
+  if (value instanceof Map) return new Map(sortedBy(value, ([key]) => key).map(([key, item]) => [key, sorted(item)]))
+  return isPlain(value) ? mapSorted(value, sorted) : value
+}
+
+/** Returns the `reduced` command. Most commands have defaults only at their top level. */
+const withoutPaths = (command: unknown, paths: Filled): unknown => {
+  if (!isPlain(command) || paths.some((path) => path.includes("/", 1))) return reduced(command, new Set(paths), "")
+  const names = new Set(paths.map((path) => path.slice(1)))
+  return mapSorted(command, (field, name) => names.has(name) ? undefined : sorted(field))
+}
 
 const hasItsDefault = ({ byDefault, value }: Field): boolean => {
   const exit = Effect.runSyncExit(byDefault)
@@ -173,6 +198,10 @@ export interface Candidates {
   readonly without: (filled: Filled) => Iterable<string>
 }
 
+/** Prefers `encodeRequest`, whose bytes lie outside of V8's heap, where `hashOf` needs them. */
+const bytesOf = <C>({ encode, encodeRequest }: Codec<C>, command: C): Uint8Array =>
+  encodeRequest?.(command) ?? encode(command)
+
 export class Fingerprints<C> {
   readonly #schema: Schema.Codec<C, unknown>
   readonly #codec: Codec<C>
@@ -191,17 +220,17 @@ export class Fingerprints<C> {
   whole(command: C, bytes: Uint8Array): string {
     if (Object.values(command as object).every(isScalar)) return hashOf(CommandLevels.read(bytes).content)
     try {
-      return hashOf(CommandLevels.read(this.#codec.encode(normalized(command) as C)).content)
+      return hashOf(CommandLevels.read(bytesOf(this.#codec, normalized(command) as C)).content)
     } catch {
       // Encoding fails if the schema requires an `undefined` field that `normalized` has removed.
       return hashOf(CommandLevels.read(bytes).content)
     }
   }
 
-  #without(command: C, bytes: Uint8Array, paths: Iterable<string> | undefined): string {
+  #without(command: C, bytes: Uint8Array, paths: Filled): string {
     try {
       this.#loose ??= replyCodec(Schema.make<Schema.Codec<unknown, unknown>>(loosened(this.#schema.ast)))
-      return hashOf(this.#loose.encode(reduced(command, new Set(paths))))
+      return hashOf(bytesOf(this.#loose, withoutPaths(command, paths)))
     } catch {
       return this.whole(command, bytes)
     }
@@ -211,7 +240,7 @@ export class Fingerprints<C> {
   supplied(command: C, bytes: Uint8Array): string {
     return isFlat(command)
       ? hashOf(CommandLevels.read(bytes).content)
-      : this.#without(command, bytes, filledIn(command))
+      : this.#without(command, bytes, filledIn(command) ?? [])
   }
 
   /**

@@ -8,6 +8,8 @@ import * as Schema from "effect/Schema"
 import * as ProcedureJson from "../../../../src/server/api/machines/ProcedureJson.ts"
 import * as KeyEntries from "../../../../src/services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
+import { replyCodec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
+import { noted } from "../../../../src/services/machine/keys/FilledFields.ts"
 import { countOmissions, Fingerprints, hashOf } from "../../../../src/services/machine/keys/Fingerprints.ts"
 import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedCommands.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
@@ -272,4 +274,20 @@ describe("a repetition", () => {
       yield* pay(withMap, { items, order: "b" })
       assert.isDefined(Reply.repeatedIn(yield* sendWhole(withMap, { ...a, order: "b", items, currency: "EUR" })))
     }).pipe(running(withMap, 1)))
+})
+
+describe("a stored fingerprint", () => {
+  it("stays the same for a payload with defaults at any depth, a set, and JSON with odd names", () => {
+    const lines = Schema.Array(Schema.Struct({ unit: fixed("kg"), sizes: Schema.ReadonlySet(Schema.Int) }))
+    const schema = Schema.TaggedUnion({ Pay: { currency: fixed("EUR"), lines, note: Schema.Unknown } })
+    const codec = replyCodec(schema)
+    const note = { z: 1, ["__proto__"]: { b: 2, a: 3 }, 7: 4, a: 5 }
+    const payload = { currency: "EUR", lines: [{ unit: "kg", sizes: new Set([2, 1]) }], note }
+    const hashes = [[], ["/currency"], ["/lines/0/unit", "/currency"]].map((filled) => {
+      const command = noted({ ...payload, _tag: "Pay" as const }, filled)
+      const hash = new Fingerprints(schema, codec).supplied(command, codec.encode(command))
+      return Buffer.from(hash, "latin1").toString("hex", 0, 8)
+    })
+    assert.deepStrictEqual(hashes, ["9a3f1e12fcc8410c", "a66b9fb612627c86", "40983f48e8c8cc7d"])
+  })
 })
