@@ -62,12 +62,12 @@ const isFlat = (command: unknown): boolean =>
 
 /** Copies the fields in the order of their names, and leaves out those that become `undefined`. */
 const mapSorted = (fields: Fields, change: (value: unknown, name: string) => unknown): Fields => {
-  let copy: Record<string, unknown> = {}
+  const copy: Record<string, unknown> = {}
   for (const name of Object.keys(fields).toSorted()) {
     const value = change(fields[name], name)
     if (value === undefined) continue
-    // An assignment to `__proto__` would set the prototype.
-    if (name === "__proto__") copy = { ...copy, [name]: value }
+    // An assignment to an inherited name, such as `__proto__`, may create no field.
+    if (name in Object.prototype) Object.defineProperty(copy, name, { value, enumerable: true })
     else copy[name] = value
   }
   return copy

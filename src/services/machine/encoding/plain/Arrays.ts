@@ -18,13 +18,13 @@ import { beginObject, type Field, isNext, readObject, writeHead } from "./Struct
 
 /** Runs `read` for each of `count` items, each of which must take at least one byte. */
 const readItems = (read: Code): Code => js`
-    const items = [];
-    while (items.length < count) {
-      if (at >= end) return ${declined};
-      ${read}
-      items.push(value);
-    }
-    value = items;`
+  const items = [];
+  while (items.length < count) {
+    if (at >= end) return ${declined};
+    ${read}
+    items.push(value);
+  }
+  value = items;`
 
 const beginArray: Coder = {
   write: js`
@@ -36,10 +36,10 @@ const beginArray: Coder = {
 }
 
 const writeItems = (write: Code): Code => js`for (let i = 0; i < count; i++) {
-    if (at > bytes.length) return -1;
-    value = items[i];
-    ${write}
-  }`
+  if (at > bytes.length) return -1;
+  value = items[i];
+  ${write}
+}`
 
 /** Writes no length before an item, so the coder `item` must find the end of an item by itself. */
 export const array = (item: Coder): Coder => ({
@@ -108,7 +108,7 @@ class EarlierTexts {
   }
 }
 
-/** Returns the coder for text in the field `i` of rows. A repeated text becomes a back reference. */
+/** Returns the coder for text in the field `i` of rows. A repeat becomes a back reference. */
 export const repeatedText = (text: Part, i: number): Coder => {
   const { read, write } = Parts.withLength(text, 2)
   return {

@@ -91,11 +91,11 @@ export const readCode: Code = js`
 
 /** Runs `read` for a value that must end exactly at `stop`. */
 const readUntil = (stop: Code, read: Code): Code => js`{
-    const stop = ${stop};
-    if (stop > end) return ${declined};
-    { const end = stop; ${read} }
-    if (at !== stop) return ${declined};
-  }`
+  const stop = ${stop};
+  if (stop > end) return ${declined};
+  { const end = stop; ${read} }
+  if (at !== stop) return ${declined};
+}`
 
 /**
  * Returns a coder that writes a value's length, multiplied by `factor`, before the value. A factor

@@ -38,7 +38,7 @@ export const varintEnd = (bytes: Uint8Array, start: number): number => {
 export const toSigned = (number: number): number => number < 0 ? 1 - 2 * number : 2 * number
 export const fromSigned = (code: number): number => (code & 1) === 0 ? code / 2 : -((code - 1) / 2)
 
-/** Writes `code` into the byte that was left free at `place`, and moves the rest if it needs more. */
+/** Writes `code` into the free byte at `place`, and moves the rest if it needs more bytes. */
 export const writeLength = (bytes: Uint8Array, place: number, end: number, code: number): number => {
   const extra = code < 0x80 ? 0 : Math.floor((31 - Math.clz32(code)) / 7)
   if (extra > 0) bytes.copyWithin(place + 1 + extra, place + 1, end)

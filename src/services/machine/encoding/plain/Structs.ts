@@ -78,24 +78,26 @@ export const readObject = (
     ${joined(later.map((key) => js`if (${valueOf(key)} !== ${absent}) value[${key}] = ${valueOf(key)};`))}`
 }
 
+const writeField = ({ coder, head, isOptional, name }: Field): Code => js`
+  if (${!isOptional} || ${name} in object) {
+    const first = at;
+    let form = ${forms.sized};
+    ${writeHead(head)}
+    value = object[${name}];
+    ${coder.write}
+    bytes[first] = ${head[0]} | form;
+  }`
+
+const readField = ({ coder, head }: Field): [Code, Code] => [
+  isNext(head, 7),
+  js`const form = bytes[at] & 7; at += ${head.length}; ${coder.read}`
+]
+
 /** `fields` are in encoded order. `keys` are in the order of the decoded object. */
 export const struct = (fields: ReadonlyArray<Field>, keys: ReadonlyArray<string>, tag: Tag | undefined): Coder => {
-  const writes = fields.map((
-    { coder, head, isOptional, name }
-  ) => js`if (${isOptional ? js`${name} in object` : true}) {
-      const first = at;
-      let form = ${forms.sized};
-      ${writeHead(head)}
-      value = object[${name}];
-      ${coder.write}
-      bytes[first] = ${head[0]} | form;
-    }`)
-  const reads = ({ coder, head }: Field): [Code, Code] => [
-    isNext(head, 7),
-    js`const form = bytes[at] & 7; at += ${head.length}; ${coder.read}`
-  ]
+  const read = readObject(fields, readField, keys, tag)
   const all = tag === undefined ? fields : [...fields, { name: tag.name, isOptional: false }]
-  return { write: js`${beginObject(all)} ${grouped(writes, -1)}`, read: readObject(fields, reads, keys, tag) }
+  return { write: js`${beginObject(all)} ${grouped(fields.map(writeField), -1)}`, read }
 }
 
 const isAscii = (key: string): boolean => /^[^\u0080-\uffff]*$/.test(key)
