@@ -25,7 +25,7 @@ export const rowsMin = 16
 export const rowsMax = 1024
 const widthMax = 48
 const shapesMax = 32
-const textMax = 256 << 10
+const textMax = 128 << 10
 
 type Values = ReadonlyArray<unknown>
 

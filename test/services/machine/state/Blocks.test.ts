@@ -130,10 +130,10 @@ describe("a large map", () => {
 
   it.effect("is written in small pieces, even if its texts are long", () =>
     Effect.gen(function*() {
-      for (const length of [200, 5000]) {
+      for (const length of [120, 5000]) {
         const state = HashMap.fromIterable(pairsOf(2000, (id) => ({ balance: id, owner: "a".repeat(length) })))
         const pieces = yield* Stream.runCollect(StateContent.make(Accounts).write(state, snapshot))
-        assert.isBelow(Math.max(...pieces.map((piece) => piece.length)), 330 << 10)
+        assert.isBelow(Math.max(...pieces.map((piece) => piece.length)), 200 << 10)
       }
     }))
 })
