@@ -116,6 +116,7 @@ export default defineConfig({
       group("Reference", [
         ["State machines", "/reference/state-machines"],
         ["Changes of machines", "/reference/machine-changes"],
+        ["Tables", "/reference/table"],
         ["Sorted maps", "/reference/sorted-map"],
         ["Test clusters", "/reference/test-clusters"],
         ["Further calls", "/reference/modules"],
