@@ -1,7 +1,7 @@
 /**
  * Implements `Table`. A table is one version of a `RowStore`: it has the store's rows as they were
  * before a certain write. So `set` changes the store in place, and the old table still has its old
- * rows, whoever keeps it and for however long.
+ * rows, for as long as a program keeps it.
  *
  * An old table looks for a row among the later writes first (`LaterWrites.ts`). Before it is
  * written, as after a failed command, it undoes them. If there are many, it does that in a copy of
