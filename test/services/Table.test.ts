@@ -7,6 +7,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { deepStrictEqual, notDeepStrictEqual } from "node:assert"
 import { Freezer } from "../../src/services/machine/guards/FrozenState.ts"
+import { tally } from "../../src/services/machine/sorted/SortedTree.ts"
 import { closeAll } from "../../src/services/machine/table/RowStore.ts"
 import * as Table from "../../src/services/Table.ts"
 
@@ -80,6 +81,22 @@ describe("a Table", () => {
     const is = Schema.is(Table.schema(Schema.String, Schema.Int))
     assert.deepStrictEqual([fruit, Table.set(fruit, "fig", 0.5), new Map(fruit)].map(is), [true, false, false])
     assert.throws(() => Table.schema(Schema.Trim, Schema.Int), TypeError, "has a transformation")
+  })
+
+  it("counts the rows that it gains and loses, from which a server estimates its growth", () => {
+    const changes: ReadonlyArray<(table: typeof fruit) => unknown> = [
+      Table.set("kiwi", 1),
+      Table.set("fig", 1),
+      Table.remove("fig"),
+      Table.filter((price) => price > 2),
+      () => numbers(5)
+    ]
+    const counted = changes.map((change) => {
+      const { entries } = tally
+      change(fruit)
+      return tally.entries - entries
+    })
+    assert.deepStrictEqual(counted, [1, 0, -1, -2, 5])
   })
 
   it("finds its keys while its index grows and shrinks, also in the tables from before that", () => {

@@ -1,4 +1,4 @@
-/** Tests that a server notices the growth of a sorted map or table without a garbage collection. */
+/** Tests that a server notices the growth of a sorted map without a garbage collection. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -7,7 +7,6 @@ import * as TestClock from "effect/testing/TestClock"
 import { HeapSource } from "../../../../src/services/node/memory/Heap.ts"
 import * as SortedMap from "../../../../src/services/SortedMap.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
-import * as Table from "../../../../src/services/Table.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { leaderOf, settled } from "../../cluster.ts"
 import { FakeHeap } from "./fakeHeap.ts"
@@ -29,38 +28,21 @@ const numbers = StateMachine.make({
   respond: (map) => SortedMap.size(map)
 })
 
-const rows = StateMachine.make({
-  command: Schema.Int,
-  result: Schema.Void,
-  query: Schema.Void,
-  answer: Schema.Int,
-  state: Table.schema(Schema.Int, Schema.Int),
-  initial: Table.empty<number, number>(),
-  apply: (before, count) => {
-    let table = before
-    for (let i = 0; i < count; i++) table = Table.set(table, Table.size(table), i)
-    for (let i = 0; i < -count; i++) table = Table.remove(table, Table.size(table) - 1)
-    return { state: table, result: undefined }
-  },
-  respond: (table) => Table.size(table)
-})
-
 /** The audit of a test cluster would copy the map during each command, which a server doesn't. */
-const unaudited = (layer: typeof numbers.layer) =>
-  Layer.provide(
-    Layer.effect(
-      StateMachine.StateMachine,
-      Effect.map(StateMachine.StateMachine, (machine) => ({ ...machine, audit: () => {} }))
-    ),
-    layer
-  )
+const stateMachine = Layer.provide(
+  Layer.effect(
+    StateMachine.StateMachine,
+    Effect.map(StateMachine.StateMachine, (machine) => ({ ...machine, audit: () => {} }))
+  ),
+  numbers.layer
+)
 
 /** The program's objects take 400 kB of each heap of 1 MB. */
-const setup = Effect.fnUntraced(function*({ layer }: Pick<typeof numbers, "layer"> = numbers) {
+const setup = Effect.gen(function*() {
   const heap = new FakeHeap()
   heap.collect(400_000)
   const cluster = yield* Effect.provideService(
-    settled({ stateMachine: unaudited(layer) }),
+    settled({ stateMachine }),
     HeapSource,
     () => Effect.succeed(heap)
   )
@@ -72,7 +54,7 @@ const setup = Effect.fnUntraced(function*({ layer }: Pick<typeof numbers, "layer
 
 it.effect("a sorted map is refused once its copy fills the heap, before a collection shows its growth", () =>
   Effect.gen(function*() {
-    const { add } = yield* setup()
+    const { add } = yield* setup
     yield* add(5000)
     yield* TestClock.adjust(1000)
     assert.propertyVal(yield* Effect.flip(add(1)), "_tag", "DiskFull")
@@ -80,21 +62,10 @@ it.effect("a sorted map is refused once its copy fills the heap, before a collec
 
 it.effect("neither the program's own sorted maps nor entries that come and go cause snapshots", () =>
   Effect.gen(function*() {
-    const { add, node } = yield* setup()
+    const { add, node } = yield* setup
     const { snapshot } = yield* node.status
     SortedMap.fromIterable(Array.from({ length: 5000 }, (_, i) => [i, i]))
     for (let i = 0; i < 12; i++) yield* Effect.andThen(add(200), add(-200))
     yield* TestClock.adjust(1000)
     assert.deepInclude(yield* node.status, { snapshot })
-  }))
-
-it.effect("a table that grows gets a snapshot at once, but one whose rows come and go does not", () =>
-  Effect.gen(function*() {
-    const { add, node } = yield* setup(rows)
-    const { snapshot } = yield* node.status
-    for (let i = 0; i < 12; i++) yield* Effect.andThen(add(200), add(-200))
-    yield* TestClock.adjust(1000)
-    assert.deepInclude(yield* node.status, { snapshot })
-    yield* Effect.andThen(add(5000), TestClock.adjust(1000))
-    assert.notDeepInclude(yield* node.status, { snapshot })
   }))
