@@ -15,6 +15,7 @@ import { Latencies, nowMs, summary } from "../harness/load.ts"
 import { cell, median, progress } from "../harness/table.ts"
 import type { Round, Tally } from "./bankServer.ts"
 import { type Cluster, fromLeader, startCluster, startTitan } from "./engineCluster.ts"
+import type { Place } from "./engineServer.ts"
 
 const accounts = 100_000
 
@@ -104,34 +105,45 @@ const peer = (name: string, command: ReadonlyArray<string>): System => ({
 })
 
 /** Makes the server an app that depends on `checkout`, which stays unchanged. */
-const titanOf = Effect.fnUntraced(function*(name: string, checkout: string, { nodeOptions }: Options) {
-  if (!existsSync(resolve(checkout, "dist/index.js"))) {
-    return yield* new InvalidRound({ message: `${checkout} has no build; --titan needs a checkout after npm ci` })
+const titanOf = Effect.fnUntraced(
+  function*(name: string, kind: Place["kind"], checkout: string, { nodeOptions }: Options) {
+    if (!existsSync(resolve(checkout, "dist/index.js"))) {
+      return yield* new InvalidRound({ message: `${checkout} has no build; --titan needs a checkout after npm ci` })
+    }
+    const app = yield* Directory.make
+    writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }))
+    mkdirSync(join(app, "node_modules"))
+    symlinkSync(resolve(checkout), join(app, "node_modules/titan-raft"))
+    symlinkSync(resolve(checkout, "node_modules/effect"), join(app, "node_modules/effect"))
+    for (
+      const file of ["engine/bankServer.ts", "engine/bankMachine.ts", "engine/ledgerMachine.ts", "harness/load.ts"]
+    ) {
+      cpSync(resolve("bench", file), join(app, file))
+    }
+    return {
+      name,
+      start: startTitan(kind, accounts, { nodeOptions, program: join(app, "engine/bankServer.ts") }),
+      warmUp: [{ work: "write", load: 64, seconds: 3 }, { work: "read", load: 64, seconds: 1 }]
+    } satisfies System
   }
-  const app = yield* Directory.make
-  writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }))
-  mkdirSync(join(app, "node_modules"))
-  symlinkSync(resolve(checkout), join(app, "node_modules/titan-raft"))
-  symlinkSync(resolve(checkout, "node_modules/effect"), join(app, "node_modules/effect"))
-  for (const file of ["engine/bankServer.ts", "engine/bankMachine.ts", "harness/load.ts"]) {
-    cpSync(resolve("bench", file), join(app, file))
-  }
-  return {
-    name,
-    start: startTitan("named", accounts, { nodeOptions, program: join(app, "engine/bankServer.ts") }),
-    warmUp: [{ work: "write", load: 64, seconds: 3 }, { work: "read", load: 64, seconds: 1 }]
-  } satisfies System
-})
+)
 
-/** `program` is the peer's server. Each ratio is Titan's figure divided by that of its column. */
+/** `program` is the peer's server. Each ratio is the first figure divided by that of its column. */
 export const bench = Effect.fnUntraced(function*(program: string, options: Options) {
   const chosen = chosenRows(options.rows)
   if (chosen.length === 0) return []
   const systems: ReadonlyArray<System> = [
-    yield* titanOf("Titan", ".", options),
+    yield* titanOf("Table", "named", ".", options),
+    yield* titanOf("HashMap", "map", ".", options),
+    yield* titanOf("ledger", "ledger", ".", options),
     peer("BoltDB", [program, "-client"]),
     peer("one sync", [program, "-client", "-one-sync"]),
-    ...resolve(options.titan) === resolve() ? [] : [yield* titanOf("other", options.titan, options)]
+    ...resolve(options.titan) === resolve()
+      ? []
+      : [
+        yield* titanOf("other", "map", options.titan, options),
+        yield* titanOf("its ledger", "ledger", options.titan, options)
+      ]
   ]
   const titles = systems.map(({ name }, i) => name.padStart(11) + (i === 0 ? "" : "  ratio"))
   yield* Console.log("row".padEnd(31) + titles.join(""))

@@ -4,45 +4,56 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
-import { Machine } from "titan-raft"
+import * as Titan from "titan-raft"
 
-class Insufficient extends Schema.TaggedError<Insufficient>()("Insufficient", { balance: Schema.Int }) {}
+const { Machine } = Titan
 
-const Account = Schema.Struct({ balance: Schema.Int, moves: Schema.Int })
+export class Insufficient extends Schema.TaggedError<Insufficient>()("Insufficient", { balance: Schema.Int }) {}
+
+export const Account = Schema.Struct({ balance: Schema.Int, moves: Schema.Int })
 type Account = typeof Account.Type
-type Accounts = HashMap.HashMap<string, Account>
+
+/** A `Table` has the functions of a `HashMap`, so one set of handlers serves both. */
+const asTable = { ...HashMap, schema: Schema.HashMap } as unknown as typeof Titan.Table
+
+/** The rows are in a `HashMap` if the `Place` says so, or if the release has no `Table`. */
+const Rows = process.argv[2]?.includes(`"kind":"map"`) || !("Table" in Titan) ? asTable : Titan.Table
+
+export type Accounts = Titan.Table.Table<string, Account>
 
 const Payment = Schema.Struct({ account: Schema.String, cents: Schema.Int })
 type Payment = typeof Payment.Type
 
-const payload = Payment.fields
+export const payload = Payment.fields
+
+export const queries = [
+  Rpc.make("Balance", { payload: { account: Schema.String }, success: Account }),
+  Rpc.make("Total", { success: Schema.Struct({ accounts: Schema.Int, cents: Schema.Int, moves: Schema.Int }) })
+] as const
 
 const procedures = {
   commands: [
     Rpc.make("Deposit", { payload, success: Account }),
     Rpc.make("Withdraw", { payload, success: Account, error: Insufficient })
   ],
-  queries: [
-    Rpc.make("Balance", { payload: { account: Schema.String }, success: Account }),
-    Rpc.make("Total", { success: Schema.Struct({ accounts: Schema.Int, cents: Schema.Int, moves: Schema.Int }) })
-  ]
+  queries
 }
 
 export const Bank = Machine.make("bank", procedures)
 
 const find = (all: Accounts, account: string): Account =>
-  Option.getOrElse(HashMap.get(all, account), () => ({ balance: 0, moves: 0 }))
+  Option.getOrElse(Rows.get(all, account), () => ({ balance: 0, moves: 0 }))
 
 const move = (all: Accounts, account: string, { balance, moves }: Account, cents: number) => {
   const result: Account = { balance: balance + cents, moves: moves + 1 }
-  return Result.succeed({ state: HashMap.set(all, account, result), result })
+  return Result.succeed({ state: Rows.set(all, account, result), result })
 }
 
-const sum = (all: Accounts, field: keyof Account): number => HashMap.reduce(all, 0, (total, one) => total + one[field])
+const sum = (all: Accounts, field: keyof Account): number => Rows.reduce(all, 0, (total, one) => total + one[field])
 
-const stored = { state: Schema.HashMap(Schema.String, Account), initial: HashMap.empty<string, Account>() }
+export const stored = { state: Rows.schema(Schema.String, Account), initial: Rows.empty<string, Account>() }
 
-const handlers = {
+export const handlers = {
   Deposit: (all: Accounts, { account, cents }: Payment) => move(all, account, find(all, account), cents),
   Withdraw: (all: Accounts, { account, cents }: Payment) => {
     const old = find(all, account)
@@ -52,7 +63,7 @@ const handlers = {
   },
   Balance: (all: Accounts, { account }: { readonly account: string }) => Result.succeed(find(all, account)),
   Total: (all: Accounts) =>
-    Result.succeed({ accounts: HashMap.size(all), cents: sum(all, "balance"), moves: sum(all, "moves") })
+    Result.succeed({ accounts: Rows.size(all), cents: sum(all, "balance"), moves: sum(all, "moves") })
 }
 
 export const BankLive = Bank.implement(stored)(handlers)

@@ -4,6 +4,7 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
@@ -12,6 +13,7 @@ import { Machine, RaftNode, Server } from "titan-raft"
 import { type Counts, openLoop } from "../harness/load.ts"
 import { Bank, BankLive } from "./bankMachine.ts"
 import type { Place } from "./engineServer.ts"
+import { Ledger, LedgerLive } from "./ledgerMachine.ts"
 
 export interface Round {
   /** `open` creates this server's third of the accounts, however long that takes. */
@@ -34,13 +36,25 @@ export interface Tally {
   latencies: Counts
 }
 
-const { accounts, archive, directory, id, peers }: Place = JSON.parse(process.argv[2] ?? "{}")
+const { accounts, archive, directory, id, kind, peers }: Place = JSON.parse(process.argv[2] ?? "{}")
 
 /** The number of the next call. Each server takes every third one. */
 let next = Object.keys(peers).indexOf(id)
 
+const isLedger = kind === "ledger"
+
+const client = isLedger ? Ledger.client : Bank.client
+
+/** Only the ledger's payments have an id, which is their idempotency key. */
+const paymentOf = (n: number, account: string, cents: number) =>
+  (isLedger ? { id: `payment-${n}`, account, cents } : { account, cents }) as {
+    id: string
+    account: string
+    cents: number
+  }
+
 const measure = Effect.fnUntraced(function*({ callsMin = 0, load, seconds, work }: Round) {
-  const bank = yield* Bank.client
+  const bank = yield* client
   const tally: Tally = { calls: 0, cents: 0, moves: 0, latencies: [] }
   const call = (): Effect.Effect<unknown, unknown> => {
     const n = next
@@ -49,13 +63,13 @@ const measure = Effect.fnUntraced(function*({ callsMin = 0, load, seconds, work 
     const account = `account-${n * 7919 % accounts}`
     if (work === "read") return bank.Balance({ account })
     if (work !== "open" && n % 20 === 0) {
-      return Effect.catchTag(bank.Withdraw({ account, cents: 1e9 }), "Insufficient", () => Effect.void)
+      return Effect.catchTag(bank.Withdraw(paymentOf(n, account, 1e9)), "Insufficient", () => Effect.void)
     }
     // Any other failure ends the run, so these commands count as acknowledged.
     const cents = work === "open" ? 1000 : n % 2 === 1 ? 3 : -2
     tally.cents += cents
     tally.moves++
-    return cents > 0 ? bank.Deposit({ account, cents }) : bank.Withdraw({ account, cents: -cents })
+    return cents > 0 ? bank.Deposit(paymentOf(n, account, cents)) : bank.Withdraw(paymentOf(n, account, -cents))
   }
   if (work === "paced") {
     const { latencies } = yield* openLoop({ rate: load, seconds, operation: call })
@@ -73,14 +87,19 @@ const measure = Effect.fnUntraced(function*({ callsMin = 0, load, seconds, work 
 const answer = Effect.fnUntraced(function*(request: Request) {
   if (request.work === "leader") return (yield* (yield* RaftNode.RaftNode).status).role === "Leader" ? peers[id] : null
   if (request.work === "committed") return (yield* (yield* RaftNode.RaftNode).status).commitIndex
-  if (request.work === "total") return yield* (yield* Bank.client).Total(undefined, { consistency: "follower" })
+  if (request.work === "total") return yield* (yield* client).Total(undefined, { consistency: "follower" })
   return yield* measure(request)
 })
 
-const server = Machine.serve(
-  [BankLive],
-  (machines) => Server.layer({ id, peers, directory, archive, machines, client: { deadlineMs: "30 seconds" } })
-)
+const serving = (machines: Parameters<Parameters<typeof Machine.serve>[1]>[0]) =>
+  Server.layer({ id, peers, directory, archive, machines, client: { deadlineMs: "30 seconds" } })
+
+const consumer = Ledger.layerConsumer("statements", { start: "oldest" }, () => Effect.void)
+
+// The cast gives both layers one type. `client` asks only for the machine that runs.
+const ledger = Layer.provideMerge(consumer, Machine.serve([LedgerLive], serving))
+const bank = Machine.serve([BankLive], serving)
+const server = (isLedger ? ledger : bank) as unknown as Layer.Layer<Layer.Success<typeof ledger | typeof bank>>
 
 await Stream.suspend(() => Stream.fromAsyncIterable(createInterface({ input: process.stdin }), String)).pipe(
   Stream.runForEach((line) => Effect.flatMap(answer(JSON.parse(line)), (one) => Console.log(JSON.stringify(one)))),

@@ -34,9 +34,9 @@ import * as Allocations from "./allocations.ts"
 export interface Place {
   /**
    * `layers` composes the README's Layers, which talk by Effect RPC. `named` runs the counter
-   * beside the store, and calls through `RaftClient`.
+   * beside the store, and calls through `RaftClient`. Only `bankServer.ts` has `map` and `ledger`.
    */
-  readonly kind: "server" | "layers" | "named"
+  readonly kind: "server" | "layers" | "named" | "map" | "ledger"
   /** 1 selects the README's counter. */
   readonly accounts: number
   readonly id: string

@@ -1,10 +1,9 @@
 /** One replay of `replay.ts`. Its argument is a `Task` as JSON, and it prints its `Figures`. */
 import * as Effect from "effect/Effect"
-import * as HashMap from "effect/HashMap"
 import * as References from "effect/References"
 import * as Stream from "effect/Stream"
 import { deepStrictEqual } from "node:assert/strict"
-import { MachineHistory } from "titan-raft"
+import { MachineHistory, Table } from "titan-raft"
 import { BankLive, nextVersion } from "./bankMachine.ts"
 
 export interface Task {
@@ -47,7 +46,7 @@ await steps.pipe(
       found.commands++
       if ("isChanged" in step && step.isChanged) found.changed++
       if (found.commands === Math.floor(commands / 10) || found.commands === commands) measure()
-      if (found.commands === commands) found.cents = HashMap.reduce(step.state, 0, (sum, one) => sum + one.balance)
+      if (found.commands === commands) found.cents = Table.reduce(step.state, 0, (sum, one) => sum + one.balance)
     })
   ),
   Effect.provideService(References.MinimumLogLevel, "Error"),

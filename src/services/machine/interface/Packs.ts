@@ -32,7 +32,7 @@ export const countOf = (bytes: Uint8Array): number =>
   isPack(bytes) ? 256 * (bytes[mark.length] ?? 0) + (bytes[mark.length + 1] ?? 0) : 1
 
 /** `set` takes longer than a loop for arrays below this length. */
-const loopBytesMax = 24
+const loopBytesMax = 16
 
 /** Returns a new array with at most `partsMax` commands or replies. */
 export const join = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
