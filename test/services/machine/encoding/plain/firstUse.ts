@@ -14,7 +14,7 @@ globalThis.Function = new Proxy(Function, {
   }
 })
 
-const { decode, encode, writeAt } = replyCodec(Schema.TaggedUnion({ Pay: { to: Schema.String, at: Schema.Date } }))
+const { decode, encode, encodeReply } = replyCodec(Schema.TaggedUnion({ Pay: { to: Schema.String, at: Schema.Date } }))
 const value = { _tag: "Pay", to: "é", at: new Date(5) } as const
 
 /** Returns the different results of `count` round trips. */
@@ -26,4 +26,4 @@ const early = roundTrips(40)
 const generatedEarly = generated
 const later = process.argv[2] === "guarded" ? guarding(1000, () => roundTrips(200)) : roundTrips(200)
 const results = [...new Set([...early, ...later, ...roundTrips(1)])]
-process.stdout.write(JSON.stringify({ results, generatedEarly, end: writeAt?.(new Uint8Array(100), 0, value) }))
+process.stdout.write(JSON.stringify({ results, generatedEarly, isGenerated: encodeReply?.(value) !== undefined }))
