@@ -174,14 +174,15 @@ export const run = Effect.fnUntraced(function*(
     const verified = yield* "index" in task ? verifiedAt(task.index, true) : verifiedAt(state.index + 1, false)
     if ("index" in task) return yield* Effect.as(checkUnchanged(hashing, verified, task), [])
     const hadSkipped = recorder.firstSkipped !== undefined
+    const first = state.index + 1
     yield* quietly(Replay.applyBlock(machine, state, task))
     if (!hadSkipped && recorder.firstSkipped !== undefined) yield* Effect.logWarning(skipping(recorder.firstSkipped))
     hasSteps ||= recorder.steps.length > 0
     return recorder.steps.splice(0).map((step): AnyStep =>
       Object.assign(
         step,
-        { isStateVerified: verified.isState(step.index) },
-        step._tag !== "Switch" && verified.ofCommand(step.index)
+        { isStateVerified: verified.isState(Math.max(step.index, first)) },
+        step._tag !== "Switch" && verified.ofCommand(step.index, Math.max(step.index, first))
       )
     )
   })

@@ -14,6 +14,7 @@ import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
 import * as MachineFile from "../../layers/storage/MachineFile.ts"
 import * as File from "../../layers/storage/wal/File.ts"
 import * as Inspection from "../../layers/storage/wal/Inspection.ts"
+import { packUpTo } from "../../services/machine/interface/EntryCommand.ts"
 import type { Checksums } from "../../services/node/checksums/Checksums.ts"
 import { findExpected } from "../../services/node/recovery/CheckedReplay.ts"
 import { StorageError } from "../../services/Storage.ts"
@@ -67,19 +68,23 @@ const spanFor = <S extends Span>(place: string, spans: ReadonlyArray<S>, end: Lo
   ))
 }
 
+/** A server's record inside a pack has none of its commands, unlike a replay that ends there. */
+const isWithin = (base: LogIndex, to: LogIndex, endsInPack: boolean) => ({ index }: Pick<Check, "index">): boolean =>
+  base < index && (endsInPack ? index < to : index <= to)
+
 export const ofArchive = Effect.fnUntraced(function*(
   archive: Archive["Service"],
   range: Range
 ): Effect.fn.Return<Source, ArchiveError | HistoryError> {
   const listing = yield* HistoryChoice.only(archive)
   const { from, span, to } = yield* spanFor(archive.location, Periods.of(listing), Periods.lastIndex(listing), range)
-  const { content, damage, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
+  const { content, damage, endsInPack, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
   const base = snapshot.last.index
   if (base >= from) {
     const problem = [`${archive.location} has no intact snapshot before entry ${from}`, ...damage()].join("\n")
     return yield* damage().length > 0 ? unreadable(problem) : notKept(problem)
   }
-  const checks = span.bases.filter(({ index }) => base < index && index <= to).map((later): Check => ({
+  const checks = span.bases.filter(isWithin(base, to, endsInPack)).map((later): Check => ({
     index: later.index,
     snapshot: Stream.mapError(
       Stream.unwrap(Effect.map(ArchivedSnapshot.open(archive, later), (opened) => opened.content)),
@@ -123,12 +128,14 @@ export const ofDirectory = Effect.fnUntraced(function*(
   const { to } = yield* spanFor(directory, [{ first: base, last }], last, range)
   const { checksums: states, index } = noted.states
   const checks: ReadonlyArray<Check> = [{ index, states }, { index: last, results: noted.results }]
+  const taken = entries.slice(0, to - base)
+  const cut = packUpTo(to, entries.slice(to - base, last - base).find(({ payload }) => payload._tag !== "Noop"))
   return {
     base,
     last: to,
     omitted: range.to === undefined ? base + entries.length - to : 0,
     content,
-    entries: Stream.succeed(entries.slice(0, to - base)),
-    checks: checks.filter((one) => base < one.index && one.index <= to)
+    entries: Stream.succeed(cut === undefined ? taken : taken.with(taken.length - 1, cut)),
+    checks: checks.filter(isWithin(base, to, cut !== undefined))
   }
 })

@@ -55,10 +55,14 @@ export class Verified {
     return index <= (this.state?.index ?? 0) && !this.lacksSessions
   }
 
-  ofCommand(index: LogIndex): { readonly isResultVerified: boolean; readonly areEventsVerified: boolean } {
+  /** `appliedAt` exceeds `index` if a check lies between the command's index and its pack. */
+  ofCommand(
+    index: LogIndex,
+    appliedAt: LogIndex
+  ): { readonly isResultVerified: boolean; readonly areEventsVerified: boolean } {
     return {
-      isResultVerified: index <= this.upTo && (index > this.resultsAfter || this.results.has(index)),
-      areEventsVerified: index <= this.upTo && index > this.eventsAfter
+      isResultVerified: appliedAt <= this.upTo && (index > this.resultsAfter || this.results.has(index)),
+      areEventsVerified: appliedAt <= this.upTo && index > this.eventsAfter
     }
   }
 }

@@ -17,6 +17,8 @@ import { basename } from "node:path"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import type * as Restore from "../../../layers/storage/backups/Restore.ts"
 import * as SnapshotFormat from "../../../layers/wire/SnapshotFormat.ts"
+import { packUpTo } from "../../../services/machine/interface/EntryCommand.ts"
+import { partsMax } from "../../../services/machine/interface/Packs.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { type Archive, ArchiveError } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
@@ -45,6 +47,8 @@ export interface Opened extends Restore.Source {
    * `LOCATION` or `LOCATION/HISTORY`.
    */
   readonly folder: string
+  /** True if the moment lies inside a pack, so that no server has had exactly this state. */
+  readonly endsInPack: boolean
   /** A time by which the last entry was committed. */
   readonly timeMs: number
   /** Returns a message for each damaged object that the reader has avoided so far. */
@@ -244,6 +248,26 @@ const entriesOf = (state: State, range: Range, seams: Forks.Seams): Stream.Strea
     )
   }))
 
+/**
+ * Returns the entry that replaces the last one of a restore, if the restore ends inside a pack.
+ * `range` has the entries after that end.
+ */
+const findCutPack = Effect.fnUntraced(function*(state: State, { logs }: Periods.Period, range: Range) {
+  for (const run of Periods.chain(logs, range)) {
+    for (const link of yield* linksOf(state, run)) {
+      const next = within(yield* getLog(state, link.log), link).flat().find(({ payload }) => payload._tag !== "Noop")
+      if (next !== undefined) return packUpTo(range.first - 1, next)
+    }
+  }
+  return undefined
+})
+
+const beforeSnapshots = (state: State, index: LogIndex): ArchiveError =>
+  new ArchiveError({
+    reason: "NotRestorable",
+    message: `${locationOf(state)} has no snapshot before the command of revision ${index}. Use a later revision`
+  })
+
 const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effect.fn.Return<Opened, ArchiveError> {
   yield* refresh(state, moment)
   const { index, period } = yield* locate(state, moment)
@@ -251,7 +275,11 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
   if (fork !== undefined && index > fork.commonIndex) {
     return yield* new ArchiveError({ reason: "NotRestorable", message: fork.message })
   }
-  const base = period.bases.reduce((newest, one) => one.index <= Math.min(index, state.baseMax) ? one : newest)
+  const ahead = { first: index + 1, last: Math.min(index + partsMax, period.last, fork?.commonIndex ?? Infinity) }
+  const cut = moment.index === undefined || ahead.last === index ? undefined : yield* findCutPack(state, period, ahead)
+  const baseMax = Math.min(cut === undefined ? index : index - 1, state.baseMax)
+  const base = period.bases.reduce((newest, one) => one.index <= baseMax ? one : newest)
+  if (cut !== undefined && base.index === index) return yield* beforeSnapshots(state, index)
   const path = Objects.locate(state.archive, base.name)
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
     new StorageError({ reason: reason === "Damaged" ? "Corrupt" : "Failed", path, message })
@@ -267,13 +295,19 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
   const { term, timeMs } = index === base.index ? { ...head.last, ...base } : yield* describeEntry(state, period, index)
   const entries = Stream.suspend(() =>
     entriesOf(state, { first: base.index + 1, last: index }, new Forks.Seams(state.archive.location, base))
-  ).pipe(Stream.mapError(toStorageError))
+  ).pipe(
+    Stream.map((batch) =>
+      cut !== undefined && batch.at(-1)?.index === index ? batch.with(batch.length - 1, cut) : batch
+    ),
+    Stream.mapError(toStorageError)
+  )
   return {
     path,
     head,
     snapshot: { ...SnapshotFormat.described(head), sizeBytes: base.sizeBytes },
     content,
     log: { last: { term, index }, entries },
+    endsInPack: cut !== undefined,
     history: state.listing.history,
     folder: basename(locationOf(state)),
     timeMs: Math.min(timeMs, moment.timeMs ?? Infinity),

@@ -1,4 +1,4 @@
-import type { Entry } from "../../../domain/Entry.ts"
+import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import * as Packs from "./Packs.ts"
 import type { Committed } from "./Requests.ts"
 
@@ -23,3 +23,14 @@ export const commandsIn = (entry: Entry): ReadonlyArray<Committed> => {
 /** Returns the commands of the entries after `index`. */
 export const commandsAfter = (entries: ReadonlyArray<Entry>, index: number): ReadonlyArray<Committed> =>
   entries.flatMap((entry) => entry.index > index ? commandsIn(entry) : [])
+
+/**
+ * Ends a log at `index`, which may belong to a part of a later pack. `next` is the first entry
+ * after `index` that is no no-op. Returns a pack with the parts up to `index`, which replaces the
+ * no-op there, or `undefined` if `next` has no such parts.
+ */
+export const packUpTo = (index: LogIndex, next: Entry | undefined): Entry | undefined => {
+  if (next?.payload._tag !== "SessionCommand") return undefined
+  const parts = Packs.split(next.payload.bytes)?.slice(0, index - next.index) ?? []
+  return parts.length === 0 ? undefined : { ...next, index, payload: { ...next.payload, bytes: Packs.join(parts) } }
+}
