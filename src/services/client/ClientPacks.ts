@@ -1,7 +1,7 @@
 /**
  * Sends the simultaneous commands of a session as packs (`Packs.ts`). The commands of a pack share
- * a number, but each keeps its own deadline and outcome. An attempt contains only the commands whose
- * callers still wait, so a command that has failed as "not applied" is never sent again.
+ * a number, but each keeps its own deadline and outcome. An attempt contains only the commands
+ * whose callers still wait, so a command that has failed as "not applied" is never sent again.
  */
 import * as Exit from "effect/Exit"
 import type * as Tracer from "effect/Tracer"

@@ -1,15 +1,15 @@
 /**
- * A *pack* holds simultaneous commands of one client, its *parts*. It has one number in the client's
- * session, one log entry and one reply, which lists the parts' replies. No state machine sees a
- * pack, because the node passes it the parts as ordinary commands (`EntryBatch.ts`).
+ * A *pack* holds simultaneous commands of one client, its *parts*. It has one number in the
+ * client's session, one log entry and one reply, which lists the parts' replies. No state machine
+ * sees a pack, because the node passes it the parts as ordinary commands (`EntryBatch.ts`).
  *
  * ```
  * pack or reply = "\0titan pack 1" · count u16 · (length, 7 bits in each byte · bytes) × count
  * ```
  *
  * **Each part has a log index of its own**, because programs use the indices of commands and events
- * as ids. The leader reserves them with no-ops right before the pack's entry, and the last part gets
- * the index of that entry. A log that has the entry also has the no-ops (Log Matching).
+ * as ids. The leader reserves them with no-ops right before the pack's entry, and the last part
+ * gets the index of that entry. A log that has the entry also has the no-ops (Log Matching).
  *
  * **An empty part is skipped**, and its reply is empty. The leader empties each part that it would
  * not accept as it is. The client then sends that command alone, and gets its usual error. The

@@ -3,14 +3,22 @@
  * that they don't simply accept is skipped, and its client sends it again alone.
  */
 import * as Exit from "effect/Exit"
+import type { Proposal } from "../../../domain/Event.ts"
 import { isLeader } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
-import { Overloaded } from "../../errors/RaftErrors.ts"
+import { Overloaded, type ProposeError, type SessionExpired } from "../../errors/RaftErrors.ts"
 import * as Packs from "../../machine/interface/Packs.ts"
-import type { Finish } from "../waiting/Waiting.ts"
+import type { Origin } from "../Fairness.ts"
+import type { Finish, Resume } from "../waiting/Waiting.ts"
 import { type Admission, type Admit, notLeader, type Refusal } from "./CommandAdmission.ts"
-import type { Batch, Registered } from "./CommandRegistration.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
+
+/** The commands of one call share their caller and their time of arrival. */
+export interface Batch {
+  readonly resume: Resume<Uint8Array, ProposeError | SessionExpired>
+  readonly origin: Origin
+  readonly nowMs: number
+}
 
 interface Admitted {
   readonly commands: ReadonlyArray<Uint8Array>
@@ -73,7 +81,7 @@ const admitting =
 export const make = (parts: Parts, admit: Admit) => {
   const { levels, requests, traces, turns } = parts
   const admitParts = admitting(parts, admit)
-  return (batch: Batch, at: number, asked: Asked, all: ReadonlyArray<Uint8Array>): Registered | undefined => {
+  return (batch: Batch, at: number, asked: Asked, all: ReadonlyArray<Uint8Array>): Proposal | undefined => {
     const { nowMs, origin, resume } = batch
     const state = turns.state()
     // A follower may win an election before its core sees the pack, so it must not pass one on.
