@@ -117,6 +117,7 @@ const none: Hunted = {
     sessions: 0,
     retried: 0,
     expired: 0,
+    packs: 0,
     done: 0,
     notApplied: 0,
     unknown: 0,

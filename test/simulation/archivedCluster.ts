@@ -113,6 +113,7 @@ export const start = Effect.fnUntraced(
       faults,
       requests,
       status: (id: string) => runOf(id).archiver?.status() ?? assert.fail(id),
+      uploadBase: (id: string) => runOf(id).archiver?.uploadBase ?? assert.fail(id),
       stop,
       kill: (id: string) =>
         Effect.suspend(() => {

@@ -146,7 +146,7 @@ const campaign = (flags: Flags, { coverage, overrides, workload: clients }: Subj
           round(totals.committed)
         } entries committed, ${round(totals.changed)} changes, ${round(totals.transferred)} transfers, ${
           round(totals.sessions)
-        } sessions, ${round(totals.retried)} retries, ${round(totals.expired)} expired\n`
+        } sessions, ${round(totals.retried)} retries, ${round(totals.expired)} expired, ${round(totals.packs)} packs\n`
     )
   }
   const hunted = Simulation.hunt(clients, {
@@ -178,7 +178,8 @@ const campaign = (flags: Flags, { coverage, overrides, workload: clients }: Subj
       "changed",
       "transferred",
       "retried",
-      "expired"
+      "expired",
+      "packs"
     ] as const)
       .filter((name) => totals[name] === 0)
       .map((name) => `no run counted any ${name}`),

@@ -59,6 +59,7 @@ describe("simulated clusters under faults", () => {
       assert.isAbove(totals.committed, 1600)
       assert.isAbove(totals.done, 1600)
       assert.isAbove(totals.unknown, 30)
+      assert.isAbove(totals.packs, 10)
       assert.isAbove(totals.notApplied, 300)
       assert.deepEqual(Swarm.kinds.filter((kind) => faults[kind] === undefined), [])
       assert.isAbove(coverage.transactions, 60)

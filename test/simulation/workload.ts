@@ -52,7 +52,10 @@ export const workloadWith = (coverage: Coverage): Workload => ({
 
 export const workload: Workload = workloadWith(noCoverage())
 
-/** The same runs without the coordination store and the machines beside it. */
+/** The same runs without packs, the coordination store and the machines beside it. */
 export const singleKeys: Workload = {
-  start: (options) => (options.draws.happens(0.2) ? counter : KeyValueWorkload.workload).start(options)
+  start: (options) => ({
+    ...(options.draws.happens(0.2) ? counter : KeyValueWorkload.workload).start(options),
+    allowsPacks: false
+  })
 }

@@ -57,6 +57,8 @@ export interface Options<S, C, R, Q, A> {
   readonly log: ReadonlyArray<Applied>
   readonly history: ReadonlyArray<Recorded<C, R, Q, A>>
   readonly stale?: ReadonlyArray<StaleRead<Q, A>>
+  /** See `Workload.start`. */
+  readonly completeUpTo?: ((index: number) => number) | undefined
   readonly isSame: (answer: R | A, expected: R | A) => boolean
   readonly isRefusal?: IsRefusal
   readonly onRun?: OnRun | undefined
@@ -126,7 +128,8 @@ class Judge<S, C, R, Q, A> {
   /** Checks a stale read. It may be old, but it must match the log at the index that it names. */
   readStale({ answer, appliedIndex, query }: StaleRead<Q, A>): void {
     const { format, isSame, reducer } = this.#options
-    const state = this.#replayed.findLast(({ index }) => index <= appliedIndex)?.state ?? reducer.initial
+    const last = this.#options.completeUpTo?.(appliedIndex) ?? appliedIndex
+    const state = this.#replayed.findLast(({ index }) => index <= last)?.state ?? reducer.initial
     const expected = reducer.respond(state, query)
     if (isSame(answer, expected)) return
     const given = format(answer)

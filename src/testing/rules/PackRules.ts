@@ -1,6 +1,7 @@
 /**
  * Checks the rules for packs (`Packs.ts`), and tells the other rules which command has which index.
- * The parts of a pack have the indices of the no-ops before its entry, and the last has the entry's.
+ * The parts of a pack have the indices of the no-ops before its entry, and the last has the
+ * entry's.
  */
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import * as Packs from "../../services/machine/interface/Packs.ts"

@@ -44,7 +44,10 @@ export interface Client {
 const notApplied: Outcome<never> = { _tag: "NotApplied" }
 const unknown: Outcome<never> = { _tag: "Unknown" }
 
-const awaitOutcome = <A>(request: Effect.Effect<A, RequestFailure>, patienceMs: number): Effect.Effect<Outcome<A>> =>
+export const awaitOutcome = <A>(
+  request: Effect.Effect<A, RequestFailure>,
+  patienceMs: number
+): Effect.Effect<Outcome<A>> =>
   request.pipe(
     Effect.match({
       onFailure: (error): Outcome<A> => error.outcome === "unknown" ? unknown : notApplied,
@@ -76,7 +79,7 @@ interface Ways {
   readonly burstRatio: number
 }
 
-type Options = Clients & {
+export type Options = Clients & {
   readonly untilMs: number
   readonly nowMs: () => number
   /** The time that a client with a session waits if it does not give up early, in milliseconds. */
@@ -86,7 +89,7 @@ type Options = Clients & {
 }
 
 /** Draws how long a client waits. It sometimes gives up early, and so never learns the outcome. */
-const drawPatience = (draws: Draws, patienceMs: number): number =>
+export const drawPatience = (draws: Draws, patienceMs: number): number =>
   draws.happens(0.05) ? draws.between(1, 20) : patienceMs
 
 const makeWays = Effect.fnUntraced(function*(

@@ -19,6 +19,7 @@ import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { mistakeIn, type Programs } from "../versions/VersionedLog.ts"
 import type { Client } from "./Clients.ts"
+import { allowingPacks } from "./PackingClient.ts"
 import * as Setup from "./Setup.ts"
 import type { Session, Workload } from "./Workload.ts"
 
@@ -45,6 +46,7 @@ interface Program extends Previous {
   readonly name: string
   readonly machine: StateMachine.Machine<unknown, unknown, unknown, unknown, unknown>
   readonly chain: Chain
+  readonly on: Program["machine"]["on"]
 }
 
 const programOf = (name: string, given: Previous): Program => {
@@ -55,7 +57,7 @@ const programOf = (name: string, given: Previous): Program => {
   }
   const machine = machineOf(given.machine)
   const chain = definitionsOf(machine)
-  if (chain !== undefined) return { ...given, name, machine, chain }
+  if (chain !== undefined) return { ...given, name, machine, chain, on: allowingPacks(machine) }
   throw new SettingsError({ message: `the ${name} machine must be a result of make or upgrade, or a plain object` })
 }
 
@@ -91,11 +93,11 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
   const request = Effect.fnUntraced(function*({ ask, draws, number }: Client, isRead: boolean) {
     // Client 0 makes the checks after the deployment and must get answers. It uses the new program,
     // because older clients may be refused by then.
-    const { command, machine, name, query } = number === 0 ? next : draws.pick([previous, next])
+    const { command, name, on, query } = number === 0 ? next : draws.pick([previous, next])
     const value = isRead ? query(draws) : command(draws)
     const ended = calls.begin(number, nowNs(), () => ({ text: `${name}: ${isRead ? "read " : ""}${lineOf(value)}` }))
     const outcome = yield* ask((asked) => {
-      const access = machine.on(asked)
+      const access = on(asked)
       return isRead ? access.read(value) : access.propose(value)
     })
     ended(outcome, nowNs())
@@ -106,6 +108,7 @@ const start = (previous: Program, next: Program, programs: Programs, nowNs: () =
     stateMachine: recording(next, log),
     earlierStateMachine: recording(previous, log),
     rollsBack: true,
+    allowsPacks: true,
     setup: Setup.stepsOf(
       previous.setup,
       ({ ask }, command) => ask((asked) => previous.machine.on(asked).propose(command))

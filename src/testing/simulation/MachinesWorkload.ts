@@ -79,6 +79,7 @@ const start = (
       setup.map((step) => (client: Client) => step(addressed(client, name)))
     ),
     stateMachine: programWith(named),
+    allowsPacks: sessions.some(({ allowsPacks }) => allowsPacks),
     ...(added.length === 0 ? {} : { earlierStateMachine: programWith(earlier) }),
     request: (client, isRead) => {
       const requests = [

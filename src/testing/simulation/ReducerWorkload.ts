@@ -23,6 +23,7 @@ import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
 import { machineOf, newestOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { type Client, drawMode, type RequestTarget } from "./Clients.ts"
+import { allowingPacks } from "./PackingClient.ts"
 import type { RequestFailure } from "./SessionClient.ts"
 import * as Setup from "./Setup.ts"
 import { Subscribers } from "./Subscribers.ts"
@@ -95,13 +96,14 @@ const probesMax = 20
 const probesMin = 5
 
 /** Returns typed access to `machine` for the request `id`, whose command `matching` gets to see. */
-const accessing =
-  <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>, matching: RequestMatching) =>
-  (asked: RequestTarget, id: number) =>
-    machine.on<RequestFailure, RequestFailure, RequestFailure>({
+const accessing = <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>, matching: RequestMatching) => {
+  const on = allowingPacks(machine)
+  return (asked: RequestTarget, id: number) =>
+    on<RequestFailure, RequestFailure, RequestFailure>({
       ...asked,
       propose: (bytes) => Effect.map(asked.propose(bytes), matching.sent(id, bytes))
     })
+}
 
 /** Returns the answers of one node's state machine, as text. */
 const answersOf = <S, C, R, Q, A>(
@@ -132,12 +134,18 @@ const workloadNames = {
 const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
   request._tag === "Query" ? `read ${lineOf(request.query)}` : lineOf(request.command)
 
+const drawRequest = <C, Q>(
+  options: Pick<WorkloadOptions<C, unknown, Q, unknown>, "command" | "query">,
+  draws: Draws,
+  isRead: boolean
+): LogOrder.Request<C, Q> =>
+  isRead ? { _tag: "Query", query: options.query(draws) } : { _tag: "Command", command: options.command(draws) }
+
 const makeSession = <S, C, R, Q, A>(
   machine: StateMachine.Machine<S, C, R, Q, A>,
   options: WorkloadOptions<C, R, Q, A, S>,
-  { draws, nowNs }: { readonly draws: Draws; readonly nowNs: () => number }
+  { completeUpTo, draws, nowNs }: Parameters<Workload["start"]>[0]
 ): Session => {
-  const { isRefusal, isSame = Equal.equals, onRun } = options
   const calls = new Calls()
   const history: Array<LogOrder.Recorded<C, R, Q, A>> = []
   const probes = new Map<string, Q>()
@@ -146,6 +154,8 @@ const makeSession = <S, C, R, Q, A>(
   const stale: Array<LogOrder.StaleRead<Q, A>> = []
   let requests = 0
   const { reducer } = machine
+  const { isRefusal, isSame = Equal.equals, onRun } = options
+  const judging = { reducer, isSame, isRefusal, format, onRun, completeUpTo }
   const replayed = () => replay(reducer, matching.log(), commands)
   const subscribers = options.subscribes ? new Subscribers(machine, options.query(draws), replayed, isSame) : undefined
   const accessTo = accessing(machine, matching)
@@ -179,25 +189,17 @@ const makeSession = <S, C, R, Q, A>(
 
   return {
     stateMachine: recording(machine.layer, matching),
+    allowsPacks: true,
     setup: Setup.stepsOf(options.setup, (client, command) => send(client, { _tag: "Command", command })),
-    request: (client, isRead) =>
-      Effect.suspend(() =>
-        send(
-          client,
-          isRead
-            ? { _tag: "Query", query: options.query(client.draws) }
-            : { _tag: "Command", command: options.command(client.draws) }
-        )
-      ),
+    request: (client, isRead) => Effect.suspend(() => send(client, drawRequest(options, client.draws, isRead))),
     contents: ({ query }) => {
-      // Draw more queries if the clients made too few, so that there is always something to
-      // compare.
+      // Draw more queries if the clients made too few, so that there is something to compare.
       while (probes.size < probesMin) probes.set(`drawn ${probes.size}`, options.query(draws))
       return answersOf(machine, query, probes.values())
     },
     subscribe: subscribers?.start,
     findings: () => [
-      ...LogOrder.check({ reducer, commands, log: matching.log(), history, stale, isSame, isRefusal, format, onRun }),
+      ...LogOrder.check({ ...judging, commands, log: matching.log(), history, stale }),
       ...subscribers?.findings() ?? []
     ],
     counts: () => countOutcomes(history.map(({ outcome }) => outcome._tag)),

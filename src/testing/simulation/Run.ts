@@ -33,6 +33,7 @@ import * as KeyValueWorkload from "./KeyValueWorkload.ts"
 import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
 import type { Maintainer } from "./Maintenance.ts"
 import { Operator } from "./Operator.ts"
+import * as PackingClient from "./PackingClient.ts"
 import * as PriorityCheck from "./PriorityCheck.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
@@ -70,6 +71,8 @@ export type Counts = {
   readonly sessions: number
   readonly retried: number
   readonly expired: number
+  /** Committed entries that hold several simultaneous commands of a client. */
+  readonly packs: number
   readonly done: number
   readonly notApplied: number
   readonly unknown: number
@@ -138,6 +141,21 @@ function* checkEnd(running: Running, caughtUp: Effect.Effect<void> | undefined):
   }
 }
 
+/** Runs the clients. In two of three runs, a workload that allows packs gets a client for them. */
+const runClients = (
+  { cluster, plan, session }: Running,
+  options: Clients.Options,
+  draws: Draws,
+  request: (client: Clients.Client) => Effect.Effect<Outcome<unknown>>
+): Effect.Effect<void> => {
+  const usual = Clients.run(cluster, options, draws, request)
+  // These draws are separate, so that the other clients don't depend on them.
+  const ofPacks = new Draws(~plan.seed).fork()
+  if (session.allowsPacks !== true || options.count === 0 || ofPacks.happens(1 / 3)) return usual
+  const packing = PackingClient.run(cluster, options, ofPacks, request)
+  return Effect.all([usual, packing], { concurrency: "unbounded", discard: true })
+}
+
 /** Runs the clients and faults, then the recovery. Returns how long the recovery took. */
 const scenario = Effect.fnUntraced(function*(
   running: Running & {
@@ -158,8 +176,8 @@ const scenario = Effect.fnUntraced(function*(
   let answeredCommands = 0
   const count = ({ _tag }: Outcome<unknown>) => Effect.sync(() => answeredCommands += Number(_tag === "Done"))
   // The last requests may still be waiting for answers when the recovery begins.
-  const asking = yield* Effect.forkChild(Clients.run(
-    cluster,
+  const asking = yield* Effect.forkChild(runClients(
+    running,
     {
       ...clients,
       untilMs: startMs + faultyMs,
@@ -326,11 +344,12 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
   const recorder = options.record === true ? new Recorder(() => simulator.nowMs, recorded) : undefined
   let lastNs = 0
   const nowNs = () => lastNs = Math.max(lastNs + 1, Math.round(simulator.nowMs * 1e6))
+  let running: Running | undefined
   const session = (plan.maintenance?.usesSingleKeys ? KeyValueWorkload.workload : workload).start({
     draws: draws.fork(),
-    nowNs
+    nowNs,
+    completeUpTo: (index) => running?.cluster.figure3.packs.completeUpTo(index) ?? index
   })
-  let running: Running | undefined
 
   const program = Effect.gen(function*() {
     // The scope is never closed. Its fibers stop anyway when the simulator stops running them.
@@ -402,7 +421,8 @@ const countEvents = (plan: Plan, running: Running | undefined) => ({
   transferred: running?.operator?.counts.transferred ?? 0,
   sessions: running?.sessions.opened ?? 0,
   retried: running?.sessions.retried ?? 0,
-  expired: running?.sessions.expired ?? 0
+  expired: running?.sessions.expired ?? 0,
+  packs: running?.cluster.figure3.packs.count ?? 0
 })
 
 /**

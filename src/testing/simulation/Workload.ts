@@ -73,6 +73,12 @@ export interface Session {
    * @internal
    */
   readonly setup?: ReadonlyArray<Step>
+  /**
+   * If true, the commands may travel in packs, and most runs have a client that sends such packs.
+   *
+   * @internal
+   */
+  readonly allowsPacks?: boolean
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>
   /**
@@ -115,7 +121,11 @@ export interface Session {
 export interface Workload {
   /**
    * `nowNs` returns the timestamp for the beginning or the end of a request, in nanoseconds. Each
-   * result is higher than the one before.
+   * result is higher than the one before. A server can reach the index of a command before it has
+   * applied that command's pack. After the run, `completeUpTo` returns the index up to which such a
+   * server had all commands.
    */
-  readonly start: (options: { readonly draws: Draws; readonly nowNs: () => number }) => Session
+  readonly start: (
+    options: { readonly draws: Draws; readonly nowNs: () => number; readonly completeUpTo?: (index: number) => number }
+  ) => Session
 }
