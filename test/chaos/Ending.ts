@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto"
 import { existsSync } from "node:fs"
 import { basename } from "node:path"
+import { isPack } from "../../src/services/machine/interface/Packs.ts"
 import { Draws } from "../../src/testing/Draws.ts"
 import { askOnce } from "./Ask.ts"
 import type { Changes } from "./Changes.ts"
@@ -163,7 +164,7 @@ const compareLogs = async (
   members: ReadonlyArray<Server>,
   appliedIndex: number,
   recording: Recording
-): Promise<{ readonly entries: number; readonly votes: number }> => {
+): Promise<{ readonly entries: number; readonly packs: number; readonly votes: number }> => {
   await Promise.all(
     cluster.servers.filter(({ isRunning }) => isRunning).map(async (server) => {
       const problem = await stopGracefully(server)
@@ -188,11 +189,14 @@ const compareLogs = async (
     }
   }
   for (const finding of Logs.matching(logs)) recording.violate(finding)
-  return { entries: logs.reduce((sum, { entries }) => sum + entries.length, 0), votes }
+  const entries = logs.flatMap((log) => log.entries)
+  const packs = entries.filter(({ payload }) => "bytes" in payload && isPack(payload.bytes)).length
+  return { entries: entries.length, packs, votes }
 }
 
 export interface Checked {
   readonly entries: number
+  readonly packs: number
   readonly votes: number
   readonly checkMs: number
 }
@@ -208,10 +212,10 @@ export const check = async (world: World, members: ReadonlyArray<Server>, change
     for (const finding of await refusals(members)) recording.violate(finding)
   }
   const appliedIndex = await compareContents(members, recording)
-  const { entries, votes } = await compareLogs(cluster, members, appliedIndex, recording)
+  const compared = await compareLogs(cluster, members, appliedIndex, recording)
   const startMs = performance.now()
   checkHistory(world, changes)
-  return { entries, votes, checkMs: Math.round(performance.now() - startMs) }
+  return { ...compared, checkMs: Math.round(performance.now() - startMs) }
 }
 
 /** Runs the checks that need no servers. They are all that is left if a cluster did not recover. */

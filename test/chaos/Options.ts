@@ -8,7 +8,7 @@ import { type Profile, profiles } from "./Profiles.ts"
 
 export const usage =
   `usage: npm run chaos -- [--minutes M | --seconds S] [--nodes N] [--seed N] [--runs N --first-seed N] [--keep DIR]
-                         [--dist DIR] [--profile NAME] [--picture FILE] [--json] | --help
+                         [--dist DIR] [--profile NAME] [--machine] [--picture FILE] [--json] | --help
 
 Runs a cluster of processes with clients and with random faults from a seed, then ends all faults and checks the results.
 
@@ -21,6 +21,7 @@ Runs a cluster of processes with clients and with random faults from a seed, the
   --keep DIR       directory for the folders of the runs; default .chaos
   --dist DIR       another build of the product; default dist
   --profile NAME   set of faults to draw from: ${Object.keys(profiles).join(", ")}; default all
+  --machine        the servers are programs with a state machine, whose clients send packs of commands
   --picture FILE   writes the run as an HTML file that shows the servers, faults and requests; by default, only a
                    run with violations writes one, into its folder
   --json           prints the results as one JSON document on the last line
@@ -37,6 +38,7 @@ export interface Options {
   readonly keep: string
   readonly main: string
   readonly profile: Profile
+  readonly hasMachine: boolean
   readonly picture: string | undefined
   readonly json: boolean
 }
@@ -62,6 +64,7 @@ const flags = {
   keep: { type: "string" },
   dist: { type: "string" },
   profile: { type: "string", default: "all" },
+  machine: { type: "boolean", default: false },
   picture: { type: "string" },
   json: { type: "boolean", default: false },
   help: { type: "boolean", default: false }
@@ -109,6 +112,7 @@ export const parse = (args: ReadonlyArray<string>): Options | "help" => {
     keep: resolve(values.keep ?? join(root, ".chaos")),
     main,
     profile,
+    hasMachine: values.machine,
     picture: values.picture,
     json: values.json
   }

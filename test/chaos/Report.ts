@@ -63,6 +63,7 @@ export interface Summary {
   /** Number of changes that the watch of all keys has delivered. */
   readonly changes: number
   readonly entriesCompared: number
+  readonly packsCompared: number
   readonly votesRead: number
   readonly checkMs: number
   readonly violations: ReadonlyArray<string>
@@ -155,6 +156,7 @@ export const summarize = (run: {
     leases: recording.leases.length,
     changes: run.changes?.count ?? 0,
     entriesCompared: checked?.entries ?? 0,
+    packsCompared: checked?.packs ?? 0,
     votesRead: checked?.votes ?? 0,
     checkMs: checked?.checkMs ?? 0,
     violations: recording.violations,
@@ -180,7 +182,7 @@ const checkedText = (summary: Summary): string =>
     `${grouped(summary.transactions)} transactions`,
     `${grouped(summary.leases)} leases`,
     `${grouped(summary.changes)} watched changes`,
-    `${grouped(summary.entriesCompared)} log entries`,
+    `${grouped(summary.entriesCompared)} log entries with ${grouped(summary.packsCompared)} packs`,
     `${grouped(summary.votesRead)} votes on disk`
   ].join(", ")
 

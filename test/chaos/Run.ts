@@ -7,6 +7,7 @@ import { connect } from "../../src/promise.ts"
 import * as History from "../../src/testing/history/History.ts"
 import { faultyDisk } from "../processes/powerLoss.ts"
 import { lineOf } from "../simulation/coordinationLines.ts"
+import * as Bursts from "./Bursts.ts"
 import { Changes } from "./Changes.ts"
 import { Cluster, sleep, until } from "./Cluster.ts"
 import * as Counters from "./Counters.ts"
@@ -37,6 +38,8 @@ export interface Options {
   readonly main: string
   readonly keep: string
   readonly profile: Profile
+  /** True if the servers run `program.ts` instead of `titan serve`. */
+  readonly hasMachine?: boolean
   /** The file for the picture of the run. */
   readonly picture?: string | undefined
   /** The command line that repeats this run. */
@@ -44,6 +47,7 @@ export interface Options {
   readonly print: (text: string) => void
 }
 
+const program = join(import.meta.dirname, "program.ts")
 const startMsMax = 180_000
 const timeoutMsDefault = 2000
 /** Duration of the phase after the last fault, in which writes must succeed again. */
@@ -147,7 +151,7 @@ const untilLeased = async (recording: Recording): Promise<void> => {
 
 /** Runs the phase with faults, then a calm phase, then stops new requests. */
 const unrest = async (world: World, nemesis: Nemesis, plan: Plan.Plan, options: Options, end: () => void) => {
-  const asking = clients(world, options.seed)
+  const asking = Promise.all([clients(world, options.seed), options.hasMachine && Bursts.runAll(world, options.seed)])
   await untilLeased(world.recording)
   const planned = nemesis.run(plan)
   await sleep(options.faultyMs)
@@ -233,7 +237,7 @@ export const run = async (options: Options): Promise<Report.Summary> => {
     main: options.main,
     size: isGrown ? 1 : options.nodes,
     sizeMax,
-    nodeOptions: faultyDisk("").nodeOptions,
+    nodeOptions: [...faultyDisk("").nodeOptions, ...options.hasMachine ? [program] : []],
     argsOf: argsOf(plan),
     onLine: (server, line, text) => {
       picture.onLine(server.id, line)

@@ -4,6 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { command, type Entry, noop } from "../../src/domain/Entry.ts"
 import type { Recorded } from "../../src/testing/history/History.ts"
+import { Receipts } from "./Bursts.ts"
 import * as Checks from "./Checks.ts"
 import { sawCounter } from "./Counters.ts"
 import * as Lists from "./Lists.ts"
@@ -334,5 +335,29 @@ describe("the watch", () => {
     watch.onLine(source(false), line("ERROR", ""), "a connection has ended with a defect")
     watch.onLine(source(true), line("ERROR", ""), "the node has stopped: TypeError")
     assert.lengthOf(recording.violations, 4)
+  })
+})
+
+describe("the receipts of bursts", () => {
+  const first = { count: 1, index: 10, previous: 0 }
+  const right = { count: 2, index: 11, previous: 1 }
+  const findingsOf = (second: typeof right, floor = 0, totals = { count: 2, repeats: 0 }) => {
+    const recording = new Recording()
+    const receipts = new Receipts(recording)
+    receipts.acknowledged({ caller: 1, number: 1 }, first, 0)
+    receipts.acknowledged({ caller: 1, number: 3 }, second, floor)
+    receipts.ended(totals)
+    return recording.violations.join()
+  }
+
+  it("show a call that is stale, shares its index, was refused, or is applied twice or not at all", () => {
+    assert.strictEqual(findingsOf(right), "")
+    assert.match(findingsOf(right, 2), /comes before/)
+    assert.match(findingsOf({ ...right, count: 1 }), /count of another call/)
+    assert.match(findingsOf({ ...right, index: 10 }), /index that does not rise/)
+    assert.match(findingsOf({ ...right, previous: 2 }), /follows neither/)
+    for (const [count, repeats] of [[1, 0], [3, 0], [2, 1]] as const) {
+      assert.match(findingsOf(right, 0, { count, repeats }), /calls were applied/)
+    }
   })
 })

@@ -97,7 +97,10 @@ export const long: ReadonlyArray<Part> = [
     name: "chaos",
     about: "ten minutes of kills, partitions and disk faults on real servers",
     // The machine's timing makes each run different, so one seed is enough.
-    scripts: () => [["test/chaos/main.ts", "--minutes", "10", "--seed", "177200"]],
+    scripts: () => [
+      ["test/chaos/main.ts", "--minutes", "10", "--seed", "177200"],
+      ["test/chaos/main.ts", "--minutes", "3", "--seed", "177201", "--machine"]
+    ],
     hasServers: true
   },
   {
