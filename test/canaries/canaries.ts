@@ -31,6 +31,7 @@ import { canaries as log } from "./canaries-log.ts"
 import { canaries as machines } from "./canaries-machines.ts"
 import { canaries as membership } from "./canaries-membership.ts"
 import { inModel } from "./canaries-model.ts"
+import { canaries as packs } from "./canaries-packs.ts"
 import { canaries as pages } from "./canaries-pages.ts"
 import { canaries as programs } from "./canaries-programs.ts"
 import { canaries as progress } from "./canaries-progress.ts"
@@ -134,6 +135,7 @@ const single: ReadonlyArray<Canary> = [
   ...deliveries,
   ...edits,
   ...databases,
+  ...packs,
   ...edges
 ]
 
