@@ -140,7 +140,8 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
       parts.get(opening.name)?.open(opening, index)
       shares.results[position] = done
     } else {
-      const { name, request } = NamedRequests.decode(command)
+      const name = NamedRequests.nameIn(command)
+      const request = NamedRequests.requestIn(command)
       if (parts.get(name)?.machine.storeCommandOf?.(request) !== undefined) {
         if (shares.joined !== undefined && shares.joined !== name) yield* shares.apply(store, parts)
         shares.joined = name

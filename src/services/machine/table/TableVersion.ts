@@ -45,13 +45,33 @@ const pageOf = <K, V>(
   return [keys, values]
 }
 
-/** Deep comparisons, such as `assert.deepStrictEqual`, look only at own properties. */
-const shownRows: PropertyDescriptor = {
-  enumerable: true,
-  get(this: Iterable<readonly [unknown, unknown]>) {
-    return new Map(this)
+/**
+ * The handler of a proxy whose only property is a `Map` with a table's rows. Deep comparisons, such
+ * as `assert.deepStrictEqual`, look only at own properties, and an own getter would make each write
+ * to a table take twice as long.
+ */
+class ShownRows implements ProxyHandler<object> {
+  readonly #table: Iterable<readonly [unknown, unknown]>
+
+  constructor(table: Iterable<readonly [unknown, unknown]>) {
+    this.#table = table
+  }
+
+  get(target: object, name: PropertyKey): unknown {
+    return name === "byKey" ? new Map(this.#table) : Reflect.get(target, name)
+  }
+
+  getOwnPropertyDescriptor(target: object, name: PropertyKey): PropertyDescriptor | undefined {
+    return name === "byKey" ? { value: this.get(target, name), enumerable: true, configurable: true } : undefined
+  }
+
+  /** All proxies share their target, so nothing may freeze it. */
+  preventExtensions(): boolean {
+    return false
   }
 }
+
+const shown = { byKey: undefined }
 
 /** Has the name of the public type, because error messages show the name of the class. */
 export class Table<K, V> extends Inspectable.Class {
@@ -60,13 +80,13 @@ export class Table<K, V> extends Inspectable.Class {
   #next: Write
   #later: LaterWrites.ByKey | undefined
   readonly #size: number
+  readonly rows: object = new Proxy(shown, new ShownRows(this))
 
   constructor(store: RowStore) {
     super()
     this.#store = store
     this.#next = store.head
     this.#size = store.size
-    Object.defineProperty(this, "rows", shownRows)
   }
 
   get [TypeId](): typeof TypeId {
