@@ -9,9 +9,9 @@ import { allowsPack } from "../machine/encoding/Envelope.ts"
 import * as Packs from "../machine/interface/Packs.ts"
 import type { Skipped } from "./ClientRoute.ts"
 import type { Answers } from "./Connection.ts"
-import type { Item } from "./RequestKinds.ts"
+import { type Item, requestOf } from "./RequestKinds.ts"
 
-type Write = Pick<Item<never, unknown>, "bytes" | "part" | "sequence" | "spans">
+type Write = Pick<Item<never, unknown>, "bytes" | "head" | "part" | "sequence" | "spans">
 
 /** The values of `Item.part` for a command that travels alone, and for one that always must. */
 export const alone = -1
@@ -21,8 +21,8 @@ export const neverPacked = -2
 const partBytesMax = 2 << 10
 const packBytesMax = 64 << 10
 
-const mayJoin = ({ bytes, part }: Write): boolean =>
-  part !== neverPacked && bytes.length <= partBytesMax && allowsPack(bytes)
+const mayJoin = ({ bytes, head, part }: Write): boolean =>
+  part !== neverPacked && bytes.length <= partBytesMax && allowsPack(head.length > 0 ? head : bytes)
 
 /** Decides which of the new commands of one batch share a pack. */
 export class Packer {
@@ -64,17 +64,22 @@ export interface Request {
 const packOf = (items: ReadonlyArray<Write>, sequence: number): Request => {
   const positions = items.map(({ part }) => part)
   const parts = Array<Uint8Array>(Math.max(...positions) + 1).fill(Packs.skipped)
-  for (const { bytes, part } of items) parts[part] = bytes
+  const heads = parts.slice()
+  for (const { bytes, head, part } of items) {
+    heads[part] = head
+    parts[part] = bytes
+  }
   const spans = items.some((item) => item.spans !== undefined) ? items.flatMap((item) => item.spans ?? []) : undefined
-  return { command: Packs.join(parts), sequence, spans, positions }
+  return { command: Packs.join(parts, heads), sequence, spans, positions }
 }
 
 /** Turns the items of a batch into its requests, in the same order. */
 export const requestsOf = (items: ReadonlyArray<Write>): ReadonlyArray<Request> => {
   const requests: Array<Request> = []
   for (let start = 0, end = 1; start < items.length; start = end++) {
-    const { bytes, part, sequence, spans } = items[start] as Write
-    if (part < 0) requests.push({ command: bytes, sequence, spans, positions: undefined })
+    const item = items[start] as Write
+    const { part, sequence, spans } = item
+    if (part < 0) requests.push({ command: requestOf(item), sequence, spans, positions: undefined })
     else {
       while (items[end]?.sequence === sequence) end++
       requests.push(packOf(items.slice(start, end), sequence))

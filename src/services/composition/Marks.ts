@@ -50,6 +50,9 @@ export const promptForm: Mark = new WeakMap()
  */
 export const apartForm: Mark = new WeakMap()
 
+/** Holds a variant of a client's function that answers by a callback (`DirectCalls.ts`). */
+export const directForm: Mark = new WeakMap()
+
 /**
  * Copies marks from `inner` to its wrapper `outer`, which must change no bytes. By default it
  * leaves out the marks that hold a faster variant of `inner`, because a caller would run that

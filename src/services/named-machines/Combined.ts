@@ -129,7 +129,7 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
   const shares = new Shares(commands.length)
   for (let position = 0; position < commands.length; position++) {
     const committed = commands[position] as Committed
-    const { command, index, term } = committed
+    const { command, index, isPart, term } = committed
     if (!NamedRequests.isNamed(command)) {
       if (shares.joined !== undefined) yield* shares.apply(store, parts)
       shares.add(undefined, committed, position)
@@ -146,7 +146,7 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
         if (shares.joined !== undefined && shares.joined !== name) yield* shares.apply(store, parts)
         shares.joined = name
       }
-      shares.add(name, { index, term, command: request }, position)
+      shares.add(name, isPart ? { index, term, command: request, isPart } : { index, term, command: request }, position)
     }
   }
   yield* shares.apply(store, parts)

@@ -76,7 +76,22 @@ export const encode = (name: string, request: Uint8Array): Uint8Array => {
   return bytes
 }
 
+/** The request that the leader checks at the moment. Each check would otherwise split it again. */
+const checked = { bytes: latest.encoded as Uint8Array, name: "", request: latest.encoded as Uint8Array }
+
+/** A longer request gains nothing from a note, which would keep it in memory. */
+const notedBytesMax = 4096
+
+/** Notes the parts of `bytes`. Neither array may change afterwards. */
+export const noteParts = (bytes: Uint8Array, name: string, request: Uint8Array): void => {
+  if (bytes.length > notedBytesMax) return
+  checked.bytes = bytes
+  checked.name = name
+  checked.request = request
+}
+
 export const nameIn = (bytes: Uint8Array): string => {
+  if (bytes === checked.bytes) return checked.name
   const end = nameEnd(bytes)
   const { encoded } = latest
   let isSame = end === 2 + encoded.length
@@ -92,7 +107,8 @@ export const nameIn = (bytes: Uint8Array): string => {
 export const nameEnd = (bytes: Uint8Array): number => 2 + (bytes[1] ?? 0)
 
 /** Returns the request without the machine's name. This allocates, so call it only when needed. */
-export const requestIn = (bytes: Uint8Array): Uint8Array => ShortBytes.from(bytes, nameEnd(bytes))
+export const requestIn = (bytes: Uint8Array): Uint8Array =>
+  bytes === checked.bytes ? checked.request : ShortBytes.from(bytes, nameEnd(bytes))
 
 /**
  * Returns the machine that a request addresses. Returns `undefined` for a request to the store, for

@@ -175,8 +175,8 @@ export const success = (encoded: Uint8Array): Uint8Array => {
 }
 
 /** Encodes a value as the reply to a request that succeeded. */
-export const of = <V>(codec: Codec<V>, value: V): Uint8Array =>
-  codec.encodeReply?.(value) ?? success(codec.encode(value))
+export const of = <V>(codec: Codec<V>, value: V, isShared?: boolean): Uint8Array =>
+  codec.encodeReply?.(value, isShared) ?? success(codec.encode(value))
 
 export const failure = (message: string): Uint8Array => {
   const bytes = new Uint8Array(failureBytes)

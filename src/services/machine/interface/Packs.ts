@@ -31,50 +31,64 @@ export const isPack = (bytes: Uint8Array): boolean => bytes[0] === 0 && startsWi
 export const countOf = (bytes: Uint8Array): number =>
   isPack(bytes) ? 256 * (bytes[mark.length] ?? 0) + (bytes[mark.length + 1] ?? 0) : 1
 
-/** `set` takes longer than a loop for arrays below this length. */
-const loopBytesMax = 16
-
-/** Returns a new array with at most `partsMax` commands or replies. */
-export const join = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
+/** Returns a new array with at most `partsMax` parts. Each part begins with its item of `heads`. */
+export const join = (parts: ReadonlyArray<Uint8Array>, heads?: ReadonlyArray<Uint8Array>): Uint8Array => {
   let size = headBytes
-  for (const { length } of parts) size += length + Math.ceil((32 - Math.clz32(length | 1)) / 7)
+  for (let i = 0; i < parts.length; i++) {
+    const length = (heads?.[i]?.length ?? 0) + (parts[i] as Uint8Array).length
+    size += length + Math.ceil((32 - Math.clz32(length | 1)) / 7)
+  }
   const bytes = new Uint8Array(size)
   bytes.set(mark)
   bytes[mark.length] = parts.length >> 8
   bytes[mark.length + 1] = parts.length
-  let at = headBytes
-  for (const part of parts) {
-    const { length } = part
-    let rest = length
+  for (let i = 0, at = headBytes; i < parts.length; i++) {
+    const head = heads?.[i] ?? skipped
+    const part = parts[i] as Uint8Array
+    let rest = head.length + part.length
     for (; rest >= 0x80; rest >>>= 7) bytes[at++] = rest | 0x80
     bytes[at++] = rest
-    if (length > loopBytesMax) bytes.set(part, at)
-    else for (let i = 0; i < length; i++) bytes[at + i] = part[i] as number
-    at += length
+    if (head.length > 0) bytes.set(head, at)
+    bytes.set(part, at + head.length)
+    at += head.length + part.length
   }
   return bytes
 }
 
-/** Returns views of the parts, or `undefined` for anything but a well-formed pack. */
-export const split = (bytes: Uint8Array): Array<Uint8Array> | undefined => {
+/** Calls `passes` with the place of each part. Returns false if one fails, or the pack is broken. */
+const every = (bytes: Uint8Array, passes: (at: number, length: number, i: number) => boolean): boolean => {
   const count = isPack(bytes) ? countOf(bytes) : 0
-  if (count === 0 || count > partsMax) return undefined
-  const { buffer, byteOffset, length: end } = bytes
-  const parts = Array<Uint8Array>(count)
+  if (count === 0 || count > partsMax) return false
+  const end = bytes.length
   let at = headBytes
   for (let i = 0; i < count; i++) {
     let length = 0
     for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
-      if (at >= end || shift > 28) return undefined
+      if (at >= end || shift > 28) return false
       byte = bytes[at++] as number
       length |= (byte & 0x7f) << shift
     }
-    if (length < 0 || at + length > end) return undefined
-    parts[i] = new Uint8Array(buffer, byteOffset + at, length)
+    if (length < 0 || at + length > end || !passes(at, length, i)) return false
     at += length
   }
-  return at === end ? parts : undefined
+  return at === end
 }
+
+const partsIn = (bytes: Uint8Array): Array<Uint8Array> | undefined => {
+  const { buffer, byteOffset } = bytes
+  const parts = Array<Uint8Array>(Math.min(countOf(bytes), partsMax))
+  const add = (at: number, length: number, i: number): boolean => {
+    parts[i] = new Uint8Array(buffer, byteOffset + at, length)
+    return true
+  }
+  return every(bytes, add) ? parts : undefined
+}
+
+/** Returns views of the parts, or `undefined` for anything but a well-formed pack. */
+export const split = (bytes: Uint8Array): Array<Uint8Array> | undefined => isPack(bytes) ? partsIn(bytes) : undefined
+
+export const allBeginWith = (bytes: Uint8Array, byte: number): boolean =>
+  every(bytes, (at, length) => length > 0 && bytes[at] === byte)
 
 /** Returns the commands in a request: the parts of a pack, or else the request itself. */
 export const commandsOf = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>

@@ -13,6 +13,12 @@ export interface Committed {
   readonly index: LogIndex
   readonly term: Term
   readonly command: Uint8Array
+  /**
+   * True for a part of a pack. The node copies its result, which may therefore share its memory.
+   *
+   * @internal
+   */
+  readonly isPart?: true
 }
 
 /**

@@ -31,6 +31,7 @@ export interface Translated {
   /**
    * Adjusts the reply before the client gets it. The reply may be a success even if `refusal` is
    * set, because the client's session may hold the result of an earlier attempt that was applied.
+   * Without `refusal`, it must leave a success unchanged.
    */
   readonly finish?: ((reply: Uint8Array) => Uint8Array) | undefined
 }
@@ -152,7 +153,7 @@ export class Translator {
    * Returns the roles that later versions of the machine require for a request. They count too,
    * because the machine may switch to such a version while the request waits.
    */
-  laterRoles(kind: RequestKind, bytes: Uint8Array): ReadonlyArray<Role | undefined> {
+  laterRoles(kind: RequestKind, bytes: Uint8Array, head: Uint8Array): ReadonlyArray<Role | undefined> {
     const { version } = this.#running
     return this.#withRoles.filter(({ versionSchema }) => versionSchema.version > version).map((
       { versionSchema, rules }
@@ -160,7 +161,7 @@ export class Translator {
       namedRole(
         rules,
         kind,
-        kind === "command" ? this.#converted(bytes, bytes, versionSchema).command : Envelope.strip(bytes)
+        kind === "command" ? this.#converted(bytes, head, versionSchema).command : Envelope.strip(bytes)
       )
     )
   }
@@ -274,16 +275,16 @@ export class Translator {
    * Serves a subscription. If the machine switches to another version, the subscription fails. Its
    * client then subscribes again, and is checked against the new version's layouts and roles.
    */
-  subscribe(bytes: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
+  subscribe(bytes: Uint8Array, head: Uint8Array, serve: (request: Uint8Array) => Messages): Messages {
     const running = this.#running
-    const client = Envelope.versionOf(bytes)
+    const client = Envelope.versionOf(head)
     const messages = serve(Envelope.strip(bytes))
     const request = requestIn(new Uint8Array(Envelope.strip(bytes)))
     if (request === undefined) return messages
     const kind = LayoutCheck.kindOf(request)
     const { fingerprint, tell, withOldest } = this.#offer(kind, running)
     const isChecked = !this.#isUnchecked(running, client)
-    const mustTell = isChecked && client !== undefined && !Envelope.hasFingerprint(bytes, fingerprint)
+    const mustTell = isChecked && client !== undefined && !Envelope.hasFingerprint(head, fingerprint)
     if (!mustTell && this.#versionSchemas.all.length === 1) return messages
     return Stream.mapEffect(messages, (message, position) => {
       if (running !== this.#running) {

@@ -7,7 +7,6 @@ import { constTrue } from "effect/Function"
 import { type EntryId, origin, type Term } from "../../../domain/Entry.ts"
 import type { Event, Proposal, ReadBy } from "../../../domain/Event.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../../domain/NodeState.ts"
-import { commandsOf } from "../../machine/interface/Packs.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import * as BatchTimes from "./BatchTimes.ts"
 
@@ -82,11 +81,22 @@ export interface Batch {
 /** The request id of the leader's own entries, for which no caller waits. */
 const withoutCaller = 0
 
-const isPack = ({ reserved }: Proposal): boolean => reserved !== undefined
+export interface PackProposal extends Proposal {
+  readonly parts: ReadonlyArray<Uint8Array>
+}
+
+const isPack = (proposal: Proposal): proposal is PackProposal => "parts" in proposal
 
 /** Sources examine the commands of a batch, so they get the parts of a pack one by one. */
-const partsOf = ({ bytes, requestId, sequenced }: Proposal): ReadonlyArray<Proposal> =>
-  commandsOf(bytes).map((part) => ({ requestId, bytes: part, sequenced }))
+const withParts = (proposals: ReadonlyArray<Proposal>): ReadonlyArray<Proposal> => {
+  const all: Array<Proposal> = []
+  for (const proposal of proposals) {
+    const { requestId, sequenced } = proposal
+    if (!isPack(proposal)) all.push(proposal)
+    else for (const bytes of proposal.parts) if (bytes.length > 0) all.push({ requestId, bytes, sequenced })
+  }
+  return all
+}
 
 export class OwnEntries {
   readonly #slots: ReadonlyArray<Slot>
@@ -128,7 +138,7 @@ export class OwnEntries {
     const timeMs = this.#batchClock?.(state.id)
     const own: Array<Proposal> = timeMs === undefined ? [] : [{ requestId: withoutCaller, ...BatchTimes.entry(timeMs) }]
     const shares: Array<Batch["shares"][number]> = []
-    const unpacked = commands.some(isPack) ? commands.flatMap(partsOf) : commands
+    const unpacked = commands.some(isPack) ? withParts(commands) : commands
     for (const slot of this.#slots) {
       const hasAsked = slot.askedTerm === state.term
       slot.askedTerm = undefined

@@ -3,12 +3,13 @@
  * that they don't simply accept is skipped, and its client sends it again alone.
  */
 import * as Exit from "effect/Exit"
-import type { Proposal } from "../../../domain/Event.ts"
 import { isLeader } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
 import { Overloaded, type ProposeError, type SessionExpired } from "../../errors/RaftErrors.ts"
+import { understood } from "../../machine/encoding/Reply.ts"
 import * as Packs from "../../machine/interface/Packs.ts"
 import type { Origin } from "../Fairness.ts"
+import type { PackProposal } from "../own-entries/OwnEntries.ts"
 import type { Finish, Resume } from "../waiting/Waiting.ts"
 import { type Admission, type Admit, notLeader, type Refusal } from "./CommandAdmission.ts"
 import type { Asked, Parts } from "./NodeRequests.ts"
@@ -34,7 +35,8 @@ const concernsServer = (error: Refusal): boolean =>
  * Adjusts the reply of each part, including a skipped one. The session may answer with the reply to
  * an earlier attempt, in which another leader has accepted that part.
  */
-const finishing = (finishes: Admitted["finishes"]): Finish => (reply) => {
+const finishing = ({ commands, finishes }: Admitted): Finish => (reply) => {
+  if (!commands.includes(Packs.skipped) && Packs.allBeginWith(reply, understood)) return reply
   const replies = Packs.split(reply) ?? []
   let isChanged = false
   replies.forEach((one, i) => {
@@ -55,7 +57,7 @@ const admitting =
       const part = parts[i] as Uint8Array
       let admission: Admission
       try {
-        const received = machine.allowsPack(part) ? machine.receive(part) : undefined
+        const received = machine.receivePart(part)
         finishes[i] = received?.finish
         if (received === undefined || received.refusal !== undefined || memory?.bursts?.fits(1) === false) continue
         admission = admit(received.command, sequenced, received, origin)
@@ -81,7 +83,7 @@ const admitting =
 export const make = (parts: Parts, admit: Admit) => {
   const { levels, requests, traces, turns } = parts
   const admitParts = admitting(parts, admit)
-  return (batch: Batch, at: number, asked: Asked, all: ReadonlyArray<Uint8Array>): Proposal | undefined => {
+  return (batch: Batch, at: number, asked: Asked, all: ReadonlyArray<Uint8Array>): PackProposal | undefined => {
     const { nowMs, origin, resume } = batch
     const state = turns.state()
     // A follower may win an election before its core sees the pack, so it must not pass one on.
@@ -91,7 +93,7 @@ export const make = (parts: Parts, admit: Admit) => {
       ? new Overloaded()
       : admitParts(all, asked, batch)
     if (!("commands" in admitted)) return void resume(Exit.fail(requests.counts.refuse(admitted, all.length)), at)
-    const { commands, finishes, releases } = admitted
+    const { commands, releases } = admitted
     const bytes = Packs.join(commands)
     const release = releases.length === 0 ? undefined : () => releases.forEach((one) => one())
     const requestId = requests.proposal(
@@ -101,10 +103,10 @@ export const make = (parts: Parts, admit: Admit) => {
       at,
       release,
       origin,
-      finishing(finishes),
+      finishing(admitted),
       all.length
     )
     traces?.began(requestId, nowMs, asked.span, asked.fiber)
-    return { requestId, bytes, sequenced: asked.sequenced, reserved: commands.length - 1 }
+    return { requestId, bytes, sequenced: asked.sequenced, reserved: commands.length - 1, parts: commands }
   }
 }
