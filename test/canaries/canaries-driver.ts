@@ -186,8 +186,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "apply",
     bug: "no node ever applies one of the entries",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: "= this.#admit(entry, at)",
-    replace: "= entry.index === 7 ? undefined : this.#admit(entry, at)",
+    find: "= this.#admit(entries[at] as Entry, at)",
+    replace: "= entries[at]?.index === 7 ? undefined : this.#admit(entries[at] as Entry, at)",
     caughtBy: "simulation",
     property: /^(?:entries are applied in order, each once|a command of a session is executed once)/
   },

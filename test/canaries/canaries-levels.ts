@@ -21,7 +21,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "levels",
     bug: "a server executes commands that need a higher feature level",
     file: "src/services/node/apply/EntryBatch.ts",
-    find: "this.#isTooNew(command) ? tooNew :",
+    find: "this.#isTooNew(committed.command) ? tooNew :",
     replace: "false ? tooNew :",
     caughtBy: "tests",
     tests: upgrades,

@@ -33,8 +33,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "a pack is sent again with a call that has ended",
     file: "src/services/client/ClientPacks.ts",
-    find: "command: Packs.join(parts)",
-    replace: "command: Object(items[0]).sent ??= Packs.join(parts)",
+    find: "command: Packs.join(parts, heads)",
+    replace: "command: Object(items[0]).sent ??= Packs.join(parts, heads)",
     ...tested,
     property: /lacks the calls that were interrupted/
   },

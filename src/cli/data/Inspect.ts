@@ -73,7 +73,7 @@ const readLog = Effect.fnUntraced(function*(path: string, range: Inspection.Rang
 })
 
 const describePack = (entry: Entry): Described => {
-  const parts = commandsIn(entry).map(({ command, index }) => ({ index, ...describeCommand(command) }))
+  const parts = commandsIn(entry).map(({ command, index }) => Object.assign(describeCommand(command), { index }))
   return {
     json: { pack: parts.map(({ index, json }) => ({ index, command: json })) },
     text: `a pack of ${parts.map(({ index, text }) => `${index}: ${text}`).join("; ") || "no commands"}`

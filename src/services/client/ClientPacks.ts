@@ -24,8 +24,14 @@ const packBytesMax = 64 << 10
 const mayJoin = ({ bytes, head, part }: Write): boolean =>
   part !== neverPacked && bytes.length <= partBytesMax && allowsPack(head.length > 0 ? head : bytes)
 
-/** Decides which of the new commands of one batch share a pack. */
+/** A pack may have this many parts, even after the leader has skipped an earlier one. */
+const partsMin = 8
+
+/** Decides which of the new commands of a batch share a pack. */
 export class Packer {
+  /** True if the latest status has shown the feature level for packs. */
+  isEnabled = false
+  #partsMax = Packs.partsMax
   /** The last command, if the next one may join it. */
   #last: Write | undefined
   #bytes = 0
@@ -33,10 +39,10 @@ export class Packer {
   /** Adds the command to the pack of the previous one if it can, and returns that pack's number. */
   add(item: Write): number | undefined {
     const last = this.#last
-    this.#last = mayJoin(item) ? item : undefined
+    this.#last = this.isEnabled && mayJoin(item) ? item : undefined
     this.#bytes += item.bytes.length
     if (
-      last === undefined || this.#last === undefined || last.part + 1 === Packs.partsMax || this.#bytes > packBytesMax
+      last === undefined || this.#last === undefined || last.part + 1 >= this.#partsMax || this.#bytes > packBytesMax
     ) {
       this.#bytes = item.bytes.length
       return undefined
@@ -46,9 +52,18 @@ export class Packer {
     return last.sequence
   }
 
-  /** Ends the present pack, so that no later command overtakes one that isn't in it. */
+  /** Ends the present pack, at the end of a batch or at a command that isn't new. */
   end(): void {
     this.#last = undefined
+    if (this.#partsMax < Packs.partsMax) this.#partsMax++
+  }
+
+  /**
+   * Makes the next packs end before a skipped part. A leader with a small heap takes only so many
+   * commands at once, and would skip the rest of every pack.
+   */
+  onSkipped({ part }: Write): void {
+    this.#partsMax = Math.max(partsMin, Math.min(this.#partsMax, part))
   }
 }
 

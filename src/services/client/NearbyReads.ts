@@ -6,13 +6,6 @@ import * as Context from "effect/Context"
 import type { Route } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
 
-/**
- * Pass this as the options of a read whose answer depends only on the replicated state, so that any
- * server may answer it. A client recognizes the object by its identity. If the read gets a copy of
- * the object, or isn't made through a `RaftClient`, the object has no effect.
- */
-export const anywhere: {} = Object.freeze({})
-
 export interface OwnServer {
   readonly url: string
   readonly connection: Connection

@@ -73,3 +73,10 @@ export interface StaleAnswer extends Answered {
    */
   readonly leaderContactAgeMs: number | undefined
 }
+
+/**
+ * Pass this as the options of a read whose answer depends only on the replicated state, so that any
+ * server may answer it. A client recognizes the object by its identity. If the read gets a copy of
+ * the object, or isn't made through a `RaftClient`, the object has no effect.
+ */
+export const anywhere: {} = Object.freeze({})

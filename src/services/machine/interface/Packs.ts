@@ -16,6 +16,7 @@
  * session records the skip, so no other attempt of the pack can apply that part.
  */
 import { startsWith } from "../../../support/Bytes.ts"
+import { understood } from "../encoding/Reply.ts"
 
 const mark = new TextEncoder().encode("\0titan pack 1")
 const headBytes = mark.length + 2
@@ -55,7 +56,7 @@ export const join = (parts: ReadonlyArray<Uint8Array>, heads?: ReadonlyArray<Uin
   return bytes
 }
 
-/** Calls `passes` with the place of each part. Returns false if one fails, or the pack is broken. */
+/** Calls `passes` with the place of each part. Returns false if one fails, or for a broken pack. */
 const every = (bytes: Uint8Array, passes: (at: number, length: number, i: number) => boolean): boolean => {
   const count = isPack(bytes) ? countOf(bytes) : 0
   if (count === 0 || count > partsMax) return false
@@ -87,8 +88,9 @@ const partsIn = (bytes: Uint8Array): Array<Uint8Array> | undefined => {
 /** Returns views of the parts, or `undefined` for anything but a well-formed pack. */
 export const split = (bytes: Uint8Array): Array<Uint8Array> | undefined => isPack(bytes) ? partsIn(bytes) : undefined
 
-export const allBeginWith = (bytes: Uint8Array, byte: number): boolean =>
-  every(bytes, (at, length) => length > 0 && bytes[at] === byte)
+/** Returns true for the reply to a pack whose commands the machine has all understood. */
+export const isUnderstood = (reply: Uint8Array): boolean =>
+  every(reply, (at, length) => length > 0 && reply[at] === understood)
 
 /** Returns the commands in a request: the parts of a pack, or else the request itself. */
 export const commandsOf = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>

@@ -6,7 +6,6 @@ import * as Exit from "effect/Exit"
 import { isLeader } from "../../../domain/NodeState.ts"
 import { firstLevel } from "../../../support/Features.ts"
 import { Overloaded, type ProposeError, type SessionExpired } from "../../errors/RaftErrors.ts"
-import { understood } from "../../machine/encoding/Reply.ts"
 import * as Packs from "../../machine/interface/Packs.ts"
 import type { Origin } from "../Fairness.ts"
 import type { PackProposal } from "../own-entries/OwnEntries.ts"
@@ -36,7 +35,7 @@ const concernsServer = (error: Refusal): boolean =>
  * an earlier attempt, in which another leader has accepted that part.
  */
 const finishing = ({ commands, finishes }: Admitted): Finish => (reply) => {
-  if (!commands.includes(Packs.skipped) && Packs.allBeginWith(reply, understood)) return reply
+  if (!commands.includes(Packs.skipped) && Packs.isUnderstood(reply)) return reply
   const replies = Packs.split(reply) ?? []
   let isChanged = false
   replies.forEach((one, i) => {

@@ -283,7 +283,8 @@ const holding = Effect.fnUntraced(function*(more: object) {
     upgrades: { holdsCommand: () => false },
     ...more
   }
-  const limit = { changed: Latch.makeUnsafe(), covers: ([byte = 0]: Uint8Array) => byte >= 10, fits: () => true }
+  const covers = ([byte = 0]: Uint8Array) => byte >= 10
+  const limit = { changed: Latch.makeUnsafe(), covers, fits: () => true, admits: () => true }
   const entered: Array<unknown> = []
   const bursts = new HeldBursts(parts as never, limit as never, (commands) => {
     entered.push(...commands.map(({ command }) => command[0]))
