@@ -9,6 +9,7 @@
  * attacker makes the page's host name resolve to this server (DNS rebinding).
  */
 import * as Effect from "effect/Effect"
+import { memoize } from "effect/Function"
 import { isIP } from "node:net"
 import * as RequestBody from "../../layers/http/RequestBody.ts"
 import { requestPath } from "../../layers/http/RequestUrl.ts"
@@ -151,10 +152,16 @@ export const refuseRoute = (
   return refuseRole(tokens, request, role, reach === "part" && !hasStore ? "all" : reach)
 }
 
-const guarded = (node: Service, grant: Tokens.Grant | undefined): Node => ({
+const guard = (node: Service, grant: Tokens.Grant | undefined): Node => ({
   ...GuardedNode.make(node, () => grant?.isRevoked() === false ? grant : undefined),
   roleFor: node.roleFor
 })
+
+const guardsOf = memoize((node: Service) => memoize((grant: Tokens.Grant) => guard(node, grant)))
+
+/** A token keeps its node, so that the routes can keep the clients that they have made for it. */
+const guarded = (node: Service, grant: Tokens.Grant | undefined): Node =>
+  grant === undefined ? guard(node, grant) : guardsOf(node)(grant)
 
 /**
  * Returns a function that gives each request a Raft node that enforces the limits of the request's

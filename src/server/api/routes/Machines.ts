@@ -3,6 +3,7 @@
  * machines. A server loads this module at the first such request.
  */
 import * as Effect from "effect/Effect"
+import { memoize } from "effect/Function"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -66,8 +67,9 @@ export const describe = (caller: Caller, machine: string) =>
  * request (`Envelope.ts`). Without that number, a request that is still waiting when the machine
  * switches to the next version could be misread.
  */
-const accessOn = ({ address, on }: Running, { propose, read, readStale }: Target) =>
-  on(passingAll({ propose, read, readStale }), address)
+const accessOf = memoize(({ address, on }: Running) =>
+  memoize(({ propose, read, readStale }: Target) => on(passingAll({ propose, read, readStale }), address))
+)
 
 const unreadableReply = (): OutcomeUnknown =>
   Object.defineProperty(new OutcomeUnknown(), "message", {
@@ -85,7 +87,7 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
   const mayBeOlder = inSession !== undefined && machine.version > 1
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
   const reply = yield* write(node, inSession, (target) =>
-    accessOn(machine, target).propose(command).pipe(
+    accessOf(machine)(target).propose(command).pipe(
       Effect.catchDefect((defect) => mayBeOlder ? Effect.fail(unreadableReply()) : Effect.die(defect)),
       // A reused sequence number returns the reply of another procedure. `write` reports that.
       Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
@@ -94,7 +96,7 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
 })
 
 const ask = (node: Node, machine: Running, query: AnyRequest, asked: Asked) => {
-  const access = accessOn(machine, node)
+  const access = accessOf(machine)(node)
   return read(asked.query, {
     read: (options) => access.read(query, options),
     readStale: (options) => access.readStale(query, options)

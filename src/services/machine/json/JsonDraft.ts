@@ -170,6 +170,20 @@ const prototypeOf = (own: object): object | null => {
   return prototype === ofEmptyObject || prototype === ofEmptyArray ? Object.getPrototypeOf(prototype) : prototype
 }
 
+/** Copies plain JSON. For many properties, this is three times as fast as `Object.assign`. */
+const fill = (own: object, base: object): void => {
+  if (Array.isArray(own) && Array.isArray(base)) {
+    for (const item of base) own.push(item)
+    return
+  }
+  const [to, from] = [own as Record<string, unknown>, propertiesOf(base)]
+  for (const key of Object.keys(from)) {
+    // An assignment to `__proto__` would set the prototype.
+    if (key === "__proto__") Reflect.defineProperty(to, key, data(from[key]))
+    else to[key] = from[key]
+  }
+}
+
 /** The changes of one object or array. A draft is a proxy that forwards to this class. */
 class Changes {
   /**
@@ -233,14 +247,10 @@ class Changes {
     if (this.#isCopied) return own
     this.#isCopied = true
     Object.setPrototypeOf(own, prototypeOf(own))
-    if (!Object.hasOwn(base, "__proto__")) Object.assign(own, base)
-    else if (this.#isLegacy) {
+    if (this.#isLegacy) {
       Object.assign(own, base)
-      this.put("__proto__", data(Reflect.get(base, "__proto__")))
-    } else {
-      // An assignment to `__proto__` would set the prototype.
-      for (const [key, value] of Object.entries(base)) Reflect.defineProperty(own, key, data(value))
-    }
+      if (Object.hasOwn(base, "__proto__")) this.put("__proto__", data(Reflect.get(base, "__proto__")))
+    } else fill(own, base)
     for (const [key, part] of this.#parts) this.put(key, data(part))
     return own
   }
