@@ -14,7 +14,7 @@ import * as BackupFile from "../../layers/storage/backups/BackupFile.ts"
 import * as MachineFile from "../../layers/storage/MachineFile.ts"
 import * as File from "../../layers/storage/wal/File.ts"
 import * as Inspection from "../../layers/storage/wal/Inspection.ts"
-import { packUpTo } from "../../services/machine/interface/EntryCommand.ts"
+import { lastUnreserved, packUpTo } from "../../services/machine/interface/EntryCommand.ts"
 import type { Checksums } from "../../services/node/checksums/Checksums.ts"
 import { findExpected } from "../../services/node/recovery/CheckedReplay.ts"
 import { StorageError } from "../../services/Storage.ts"
@@ -78,7 +78,8 @@ export const ofArchive = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Source, ArchiveError | HistoryError> {
   const listing = yield* HistoryChoice.only(archive)
   const { from, span, to } = yield* spanFor(archive.location, Periods.of(listing), Periods.lastIndex(listing), range)
-  const { content, damage, endsInPack, log, snapshot } = yield* ArchiveReader.open(archive, { index: to }, from - 1)
+  const opened = yield* ArchiveReader.open(archive, { index: to }, from - 1, range.to === undefined)
+  const { content, damage, endsInPack, log, snapshot } = opened
   const base = snapshot.last.index
   if (base >= from) {
     const problem = [`${archive.location} has no intact snapshot before entry ${from}`, ...damage()].join("\n")
@@ -126,6 +127,10 @@ export const ofDirectory = Effect.fnUntraced(function*(
   }
   const last = noted.last.index
   const { to } = yield* spanFor(directory, [{ first: base, last }], last, range)
+  const whole = lastUnreserved(entries.slice(0, last - base)) ?? last
+  if (range.to !== undefined && to > whole) {
+    return yield* notKept(`${directory} may lack the command of entry ${to}. Choose ${whole} or less as to`)
+  }
   const { checksums: states, index } = noted.states
   const checks: ReadonlyArray<Check> = [{ index, states }, { index: last, results: noted.results }]
   const taken = entries.slice(0, to - base)

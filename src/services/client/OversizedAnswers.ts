@@ -21,10 +21,13 @@ export const queryError = ({ oversizedBytes }: Oversized): TooLarge =>
 
 /**
  * The command has run, so the error must not say "not applied". It is an `OutcomeUnknown`, because
- * only the missing result could tell whether the machine has accepted the command.
+ * only the missing result could tell whether the machine has accepted the command. The parts of a
+ * pack share one answer.
  */
-export const commandError = ({ oversizedBytes }: Oversized): OutcomeUnknown =>
+export const commandError = ({ oversizedBytes }: Oversized, isPart = false): OutcomeUnknown =>
   Object.defineProperty(new OutcomeUnknown(), "message", {
-    value: `unknown: the command has run, so don't send it again, but its result has ${oversizedBytes} bytes, and a `
-      + `server sends at most ${bytesMax}; let the command return less, and read the rest with queries`
+    value: `unknown: the command has run, so don't send it again, but `
+      + (isPart ? "the results of this client's simultaneous commands have" : "its result has")
+      + ` ${oversizedBytes} bytes, and a server sends at most ${bytesMax}; let the command return less, and read the `
+      + "rest with queries"
   })

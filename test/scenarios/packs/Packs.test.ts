@@ -14,7 +14,7 @@ import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import * as GuardedNode from "../../../src/layers/teams/GuardedNode.ts"
 import { serveInMemory } from "../../../src/promise.ts"
 import type { Connection } from "../../../src/services/client/Connection.ts"
-import { Overloaded } from "../../../src/services/errors/RaftErrors.ts"
+import { Cut, Overloaded } from "../../../src/services/errors/RaftErrors.ts"
 import * as Machine from "../../../src/services/Machine.ts"
 import * as Reply from "../../../src/services/machine/encoding/Reply.ts"
 import * as Packs from "../../../src/services/machine/interface/Packs.ts"
@@ -318,6 +318,12 @@ describe("a part that the leader refuses", () => {
       const packed = [...entries].flatMap(({ payload }) => "bytes" in payload ? [payload.bytes] : [])
       assert.isAbove(packs().length, 0)
       assert.isAtMost(Math.max(...packed.map((bytes) => Packs.commandsOf(bytes).length)), 200)
+      // The client has learned how many commands the leader takes at once.
+      assert.strictEqual(at(packs(), 0), Packs.partsMax)
+      entries.clear()
+      yield* burst(shop, 600)
+      assert.isAbove(packs().length, 2)
+      assert.isAtMost(Math.max(...packs()), 250)
     }).pipe(Effect.provideService(HeapSource, () => Effect.succeed(heap)))
   })
 })
@@ -338,6 +344,15 @@ it.effect("each call of a pack has its spans on the client and on the server", (
     assert.deepStrictEqual(others.map(({ links }) => links[0]?.span), [first, first])
   }).pipe(Effect.provideService(Tracer.Tracer, tracer), Effect.provideService(Tracing, true))
 })
+
+it.effect("the calls of a pack whose results fit into no message learn that they have run", () =>
+  inCluster({ size: 1 }, function*({ connect }) {
+    const oversized = Exit.fail(new Cut({ oversizedBytes: 1e8 }))
+    const { shop } = yield* connect({ around: (propose) => (asked) => Effect.as(propose(asked), [oversized]) })
+    for (const { message } of yield* together(Arr.replicate(Effect.flip(shop.Add({})), 2))) {
+      assert.match(message, /has run.* simultaneous commands have 100000000 bytes/)
+    }
+  }))
 
 it.effect("a cluster below the feature level of packs gets none, and refuses one", () => {
   const { layer } = changed(

@@ -2,20 +2,26 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { type Entry, noop } from "../../../src/domain/Entry.ts"
+import * as ArchiveMemory from "../../../src/features/archive/places/ArchiveMemory.ts"
+import * as ArchiveReader from "../../../src/features/archive/reading/ArchiveReader.ts"
 import * as LostQuorum from "../../../src/layers/storage/backups/LostQuorum.ts"
 import * as MachineHistory from "../../../src/server/MachineHistory.ts"
 import * as Packs from "../../../src/services/machine/interface/Packs.ts"
 import { connect } from "../../../src/testing/cluster/Connection.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
 import * as Titan from "../../cli/titan.ts"
+import { entryAt, writer } from "../../features/archive/archivedObjects.ts"
 import { copyOf } from "../../fixtures/replay.ts"
 import { open } from "../../layers/recordedCluster.ts"
 import { quietly } from "../../layers/storageDirectory.ts"
 import { all, clientOf, inCluster } from "../../server/bank.ts"
+import { replaceable } from "../../services/replaceable.ts"
 import * as Archived from "../../simulation/archivedCluster.ts"
 import { at, burst, packingClient, Shop, ShopLive, sizesOf } from "./shop.ts"
-import { trickling } from "./world.ts"
+import { inCluster as inWorld, leavingBehind, trickling } from "./world.ts"
 
 const totalsIn = (options: MachineHistory.Options) =>
   Effect.map(all(MachineHistory.replay(ShopLive, options)), (steps) => steps.map(({ state }) => state))
@@ -46,6 +52,54 @@ describe("the directory packs-1", () => {
       const { stdout } = yield* Titan.runHere(["inspect", "log", source.directory])
       assert.match(stdout, RegExp(`a pack of ${index - 1}: .*; ${index}: .*; ${index + 1}: `))
     }))
+})
+
+it.effect("a backup whose snapshot lies inside a pack has all its commands or none", () =>
+  inWorld({ alone: true, settings: trickling }, function*(world) {
+    const { follower, receipts } = yield* leavingBehind(world, 20)
+    const node = world.cluster.node(follower)
+    yield* node.takeSnapshot
+    const { content: stream, snapshot } = (yield* node.openSnapshot) ?? assert.fail()
+    const content = yield* Stream.runCollect(stream)
+    const { index: end } = at(receipts, -1)
+    assert.include(receipts.slice(1, -2).map(({ index }) => index), snapshot.last.index)
+    const logUpTo = (last: number) => {
+      const taken = [...world.entries].filter(({ index }) => snapshot.last.index < index && index <= last)
+      return { last: { term: at(taken, -1).term, index: last }, entries: Stream.succeed(taken) }
+    }
+    for (const [log, total] of [[undefined, 0], [logUpTo(end - 1), 0], [logUpTo(end), 20]] as const) {
+      const { client, servers } = yield* replaceable(ShopLive.layer, 1)
+      yield* servers.create({ snapshot, content, log })
+      const receipt = yield* (yield* clientOf(Shop, client, true)).Add({})
+      assert.strictEqual(receipt.total, total + 1)
+      assert.isAbove(receipt.index, end)
+    }
+  }))
+
+describe("an archive that ends in no-ops", () => {
+  /** The entries 1 to 3 are commands. The term 2 begins at `elected`. */
+  const ending = Effect.fnUntraced(function*(elected: number) {
+    const archive = ArchiveMemory.make()
+    const toEntry = (index: number): Entry =>
+      index <= 3 ? entryAt(index) : { index, term: entryAt(3).term + Number(index >= elected), payload: noop }
+    const { base, log } = writer(archive, "h", toEntry)
+    yield* Effect.all([base(0, 0), log(1, [1, 2, 3, 4]), log(5, [5]), log(6, [6, 7])])
+    return archive
+  })
+
+  it.effect.each([[Infinity, 3], [4, 4], [6, 6], [7, 7]] as const)(
+    "refuses the revisions that a missing pack may have reserved: %s",
+    Effect.fnUntraced(function*([elected, whole]) {
+      const archive = yield* ending(elected)
+      for (const index of Arr.range(1, 7)) {
+        const opened = ArchiveReader.open(archive, { index })
+        if (index <= whole) assert.strictEqual((yield* opened).log.last.index, index)
+        else assert.match((yield* Effect.flip(opened)).message, RegExp(`of revision ${index}\\..* revision ${whole}$`))
+      }
+      assert.strictEqual((yield* ArchiveReader.open(archive, {})).log.last.index, 7)
+      assert.strictEqual((yield* ArchiveReader.open(archive, { index: 7 }, undefined, true)).log.last.index, 7)
+    })
+  )
 })
 
 describe("an archive", { tags: "slow" }, () => {

@@ -17,8 +17,6 @@ import { basename } from "node:path"
 import type { Entry, LogIndex } from "../../../domain/Entry.ts"
 import type * as Restore from "../../../layers/storage/backups/Restore.ts"
 import * as SnapshotFormat from "../../../layers/wire/SnapshotFormat.ts"
-import { packUpTo } from "../../../services/machine/interface/EntryCommand.ts"
-import { partsMax } from "../../../services/machine/interface/Packs.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { type Archive, ArchiveError } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
@@ -29,6 +27,7 @@ import * as CommitTimes from "./CommitTimes.ts"
 import * as Forks from "./Forks.ts"
 import * as Histories from "./Histories.ts"
 import * as HistoryChoice from "./HistoryChoice.ts"
+import * as PackEnds from "./PackEnds.ts"
 import * as Periods from "./Periods.ts"
 import * as RestorePlan from "./RestorePlan.ts"
 import * as Runs from "./Runs.ts"
@@ -77,6 +76,8 @@ interface State {
    * after this index, because a later base would contain only their result.
    */
   readonly baseMax: LogIndex
+  /** True if the caller wants all that the archive has, and not the command of a certain index. */
+  readonly acceptsEnd: boolean
   /** True if an object has disappeared since the list was made. */
   isStale: boolean
   readonly missing: Set<string>
@@ -248,25 +249,15 @@ const entriesOf = (state: State, range: Range, seams: Forks.Seams): Stream.Strea
     )
   }))
 
-/**
- * Returns the entry that replaces the last one of a restore, if the restore ends inside a pack.
- * `range` has the entries after that end.
- */
-const findCutPack = Effect.fnUntraced(function*(state: State, { logs }: Periods.Period, range: Range) {
-  for (const run of Periods.chain(logs, range)) {
-    for (const link of yield* linksOf(state, run)) {
-      const next = within(yield* getLog(state, link.log), link).flat().find(({ payload }) => payload._tag !== "Noop")
-      if (next !== undefined) return packUpTo(range.first - 1, next)
-    }
-  }
-  return undefined
-})
-
-const beforeSnapshots = (state: State, index: LogIndex): ArchiveError =>
-  new ArchiveError({
-    reason: "NotRestorable",
-    message: `${locationOf(state)} has no snapshot before the command of revision ${index}. Use a later revision`
-  })
+/** Streams the entries of `range` log by log, and downloads a log only when it is needed. */
+const logsOf = (state: State, { logs }: Periods.Period, range: Range, isBackwards: boolean) => {
+  const inTurn = (links: ReadonlyArray<Periods.Link>) =>
+    Stream.fromIterable(isBackwards ? links.toReversed() : links, { chunkSize: 1 })
+  return inTurn(Periods.chain(logs, range)).pipe(
+    Stream.flatMap((run) => Stream.unwrap(Effect.map(linksOf(state, run), inTurn))),
+    Stream.mapEffect((link) => Effect.map(getLog(state, link.log), (content) => within(content, link).flat()))
+  )
+}
 
 const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effect.fn.Return<Opened, ArchiveError> {
   yield* refresh(state, moment)
@@ -275,11 +266,16 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
   if (fork !== undefined && index > fork.commonIndex) {
     return yield* new ArchiveError({ reason: "NotRestorable", message: fork.message })
   }
-  const ahead = { first: index + 1, last: Math.min(index + partsMax, period.last, fork?.commonIndex ?? Infinity) }
-  const cut = moment.index === undefined || ahead.last === index ? undefined : yield* findCutPack(state, period, ahead)
+  const kept = { first: period.first + 1, last: Math.min(period.last, fork?.commonIndex ?? Infinity) }
+  const { cut, whole = index } = moment.index === undefined
+    ? {}
+    : yield* PackEnds.find(index, kept, (range, isBackwards) => logsOf(state, period, range, isBackwards))
+  if (whole < index && !state.acceptsEnd) {
+    return yield* PackEnds.beforePack(locationOf(state), index, whole, state.damage)
+  }
   const baseMax = Math.min(cut === undefined ? index : index - 1, state.baseMax)
   const base = period.bases.reduce((newest, one) => one.index <= baseMax ? one : newest)
-  if (cut !== undefined && base.index === index) return yield* beforeSnapshots(state, index)
+  if (cut !== undefined && base.index === index) return yield* PackEnds.beforeSnapshots(locationOf(state), index)
   const path = Objects.locate(state.archive, base.name)
   const toStorageError = ({ message, reason }: ArchiveError): StorageError =>
     new StorageError({ reason: reason === "Damaged" ? "Corrupt" : "Failed", path, message })
@@ -330,13 +326,14 @@ const isFromDisk = (error: unknown): boolean => error instanceof StorageError &&
 const verifyRest = ({ unverified }: State): Effect.Effect<void, ArchiveError> =>
   unverified === undefined ? Effect.void : Stream.runDrain(unverified)
 
-const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity) =>
+const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity, acceptsEnd = false) =>
   Effect.gen(function*() {
     const listing = yield* HistoryChoice.only(archive)
     const state: State = {
       archive,
       listing,
       baseMax,
+      acceptsEnd,
       isStale: false,
       missing: new Set(),
       damage: new Map(),
@@ -357,8 +354,10 @@ const begin = (archive: Archive["Service"], moment: Moment, baseMax = Infinity) 
 export const open = (
   archive: Archive["Service"],
   moment: Moment,
-  baseMax?: LogIndex
-): Effect.Effect<Opened, ArchiveError> => Effect.map(begin(archive, moment, baseMax), ({ opened }) => opened)
+  baseMax?: LogIndex,
+  acceptsEnd?: boolean
+): Effect.Effect<Opened, ArchiveError> =>
+  Effect.map(begin(archive, moment, baseMax, acceptsEnd), ({ opened }) => opened)
 
 /**
  * Runs `consume` with the state of a moment. If an object turns out to be damaged or expired,

@@ -34,3 +34,10 @@ export const packUpTo = (index: LogIndex, next: Entry | undefined): Entry | unde
   const parts = Packs.split(next.payload.bytes)?.slice(0, index - next.index) ?? []
   return parts.length === 0 ? undefined : { ...next, index, payload: { ...next.payload, bytes: Packs.join(parts) } }
 }
+
+/**
+ * Returns the last index of `entries` that can't be reserved for a pack after them. Only the first
+ * no-op of a term is certainly not reserved. The first of the entries counts as such.
+ */
+export const lastUnreserved = (entries: ReadonlyArray<Entry>): LogIndex | undefined =>
+  entries.findLast(({ payload, term }, i) => payload._tag !== "Noop" || term !== entries[i - 1]?.term)?.index
