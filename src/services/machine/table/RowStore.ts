@@ -168,10 +168,18 @@ export class RowStore {
     for (const { oldKey, oldValue, slot } of writes.toReversed()) this.put(slot, oldKey, oldValue)
   }
 
-  /** Calls `visit` for each value in a slot that `first` or a later write has changed. */
+  /**
+   * Calls `visit` once for each slot that `first` or a later write has changed, with its value now
+   * and before `first`. The values in between were never part of a state, so they aren't frozen.
+   */
   forWritten(first: Write, visit: Visit): void {
+    // Most commands have one or two writes, for which a set would only cost time.
+    const visited = this.head.number - first.number > 2 ? new Set<number>() : undefined
     for (let write = first; write.next !== undefined; write = write.next) {
-      if (write.slot < this.size) visit(this.valueAt(write.slot), write.oldValue)
+      const { slot } = write
+      if (slot >= this.size || (write !== first && slot === first.slot) || visited?.has(slot)) continue
+      visited?.add(slot)
+      visit(this.valueAt(slot), write.oldValue)
     }
   }
 
