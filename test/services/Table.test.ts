@@ -9,6 +9,7 @@ import { deepStrictEqual, notDeepStrictEqual } from "node:assert"
 import { Freezer } from "../../src/services/machine/guards/FrozenState.ts"
 import { tally } from "../../src/services/machine/sorted/SortedTree.ts"
 import { closeAll } from "../../src/services/machine/table/RowStore.ts"
+import { isTable } from "../../src/services/machine/table/TableVersion.ts"
 import * as Table from "../../src/services/Table.ts"
 
 const fruit = Table.fromIterable<string, number>([["fig", 3], ["apple", 1], ["pear", 2]])
@@ -75,6 +76,18 @@ describe("a Table", () => {
     notDeepStrictEqual(first, other)
     expect(first).not.toEqual(other)
     assert.strictEqual(JSON.stringify(Table.make(["a", 1])), `{"_id":"Table","values":[["a",1]]}`)
+  })
+
+  it("can be frozen deeply, as a handler's test may do, and keeps its rows", () => {
+    const freeze = (value: unknown): void => {
+      if (typeof value === "object" && value !== null) Object.values(Object.freeze(value)).forEach(freeze)
+    }
+    const frozen = Table.set(fruit, "fig", 4)
+    freeze({ frozen })
+    const next = Table.set(frozen, "fig", 3)
+    deepStrictEqual(next, fruit)
+    notDeepStrictEqual(frozen, next)
+    deepStrictEqual(frozen, Table.set(fruit, "fig", 4))
   })
 
   it("has a schema that checks its rows, and refuses a transformed key", () => {
@@ -145,6 +158,19 @@ const assertRows = (found: ReadonlyArray<readonly [number, Row]>, { rows }: Vers
 }
 
 describe("tables that share their rows", () => {
+  it.each([[1, 2], [5, 3]])(
+    "show the freezer each of %i rows once after %i writes, with its first value",
+    (rows, n) => {
+      const keys = [...Array(rows).keys()]
+      const before = Table.set(numbers(10), 0, 0)
+      let after = before
+      for (let i = 0; i < n; i++) for (const key of keys) after = Table.modify(after, key, (value) => value + 100)
+      const visits: Array<unknown> = []
+      assert.isTrue(isTable(after) && after.forNew(before, (value, old) => visits.push([value, old])))
+      assert.deepStrictEqual(visits, keys.map((key) => [key + 100 * n, key]))
+    }
+  )
+
   it.each([[1, 5], [2, 40], [3, 700], [4, 2500]])(
     "keep their own rows and order, and the freezer finds each new row (seed %i, %i keys)",
     (seed, keys) => {

@@ -12,6 +12,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { deepStrictEqual } from "node:assert"
+import * as ArchiveReader from "../../src/features/archive/reading/ArchiveReader.ts"
 import { serveInMemory } from "../../src/promise.ts"
 import * as ProcedureJson from "../../src/server/api/machines/ProcedureJson.ts"
 import * as MachineHistory from "../../src/server/MachineHistory.ts"
@@ -21,7 +22,9 @@ import * as StateContent from "../../src/services/machine/state/StateContent.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as Table from "../../src/services/Table.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
+import { whileTimePasses } from "../../src/testing/TestCluster.ts"
 import * as Banks from "../server/bank.ts"
+import * as Archived from "../simulation/archivedCluster.ts"
 import { observed } from "./machine/generatedStates.ts"
 import { alarms, assertAgreed, byNode, compared, inCluster } from "./node/comparedCluster.ts"
 
@@ -152,6 +155,26 @@ describe("a machine with a Table", () => {
         figs.map((fig) => [fig - 1, [fig]])
       )
     }))
+
+  it.effect("is restored from an archived snapshot with blocks, in the order of its rows", () => {
+    const program = { machines: { shop: ShopLive }, size: 1, seed: 1 }
+    return Banks.inCluster(
+      program,
+      Effect.fnUntraced(function*({ archive, cluster, uploadBase }) {
+        const shop = yield* Banks.clientOf(Shop, cluster.client, false)
+        const prices = Table.fromIterable(Array.from({ length: 40 }, (_, i) => [`lot ${i}`, i + 1] as const))
+        yield* Effect.andThen(shop.Put({ prices }), shop.Drop({ name: "lot 3" }))
+        yield* whileTimePasses(Effect.andThen(cluster.node("n1").takeSnapshot, uploadBase("n1")))
+        yield* Effect.andThen(shop.Drop({ name: "lot 5" }), TestClock.adjust("3 seconds"))
+        const { bases, last } = (yield* Archived.periodsIn(archive)).at(-1) ?? assert.fail()
+        const folder = Archived.folderOf(archive, bases[0]?.name.split("/")[0] ?? "")
+        const { content } = yield* ArchiveReader.open(folder, { index: last })
+        assert.include(new TextDecoder().decode(yield* Stream.mkUint8Array(content)), "\0tree 7")
+        const restored = yield* Banks.clientOf(Shop, yield* Archived.restore(folder, last, program), false)
+        assert.deepStrictEqual([...yield* whileTimePasses(restored.All())], [...yield* whileTimePasses(shop.All())])
+      })
+    )
+  })
 
   it.effect("takes it as JSON, but no key twice", () =>
     Effect.gen(function*() {

@@ -46,32 +46,38 @@ const pageOf = <K, V>(
 }
 
 /**
- * The handler of a proxy whose only property is a `Map` with a table's rows. Deep comparisons, such
- * as `assert.deepStrictEqual`, look only at own properties, and an own getter would make each write
- * to a table take twice as long.
+ * The handler and target of a proxy whose only property is a `Map` with a table's rows. Deep
+ * comparisons, such as `assert.deepStrictEqual`, look only at own properties, and an own getter
+ * would make each write to a table take twice as long.
  */
-class ShownRows implements ProxyHandler<object> {
+class ShownRows implements ProxyHandler<ShownRows> {
   readonly #table: Iterable<readonly [unknown, unknown]>
+  /** Is kept only once the proxy is frozen, because a frozen property must have one value. */
+  byKey: ReadonlyMap<unknown, unknown> | undefined
 
-  constructor(table: Iterable<readonly [unknown, unknown]>) {
+  private constructor(table: Iterable<readonly [unknown, unknown]>) {
     this.#table = table
   }
 
-  get(target: object, name: PropertyKey): unknown {
-    return name === "byKey" ? new Map(this.#table) : Reflect.get(target, name)
+  static of(table: Iterable<readonly [unknown, unknown]>): object {
+    const rows = new ShownRows(table)
+    return new Proxy(rows, rows)
   }
 
-  getOwnPropertyDescriptor(target: object, name: PropertyKey): PropertyDescriptor | undefined {
-    return name === "byKey" ? { value: this.get(target, name), enumerable: true, configurable: true } : undefined
+  get(_: ShownRows, name: PropertyKey): unknown {
+    return name === "byKey" ? this.byKey ?? new Map(this.#table) : Reflect.get(this, name)
   }
 
-  /** All proxies share their target, so nothing may freeze it. */
+  getOwnPropertyDescriptor(_: ShownRows, name: PropertyKey): PropertyDescriptor | undefined {
+    const own = Reflect.getOwnPropertyDescriptor(this, name)
+    return own && { ...own, value: this.get(this, name) }
+  }
+
   preventExtensions(): boolean {
-    return false
+    this.byKey ??= new Map(this.#table)
+    return Reflect.preventExtensions(this)
   }
 }
-
-const shown = { byKey: undefined }
 
 /** Has the name of the public type, because error messages show the name of the class. */
 export class Table<K, V> extends Inspectable.Class {
@@ -80,7 +86,7 @@ export class Table<K, V> extends Inspectable.Class {
   #next: Write
   #later: LaterWrites.ByKey | undefined
   readonly #size: number
-  readonly rows: object = new Proxy(shown, new ShownRows(this))
+  readonly rows: object = ShownRows.of(this)
 
   constructor(store: RowStore) {
     super()
