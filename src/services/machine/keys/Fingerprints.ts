@@ -4,7 +4,8 @@
  * a mistake: the key was reused for a different command.
  *
  * The hash leaves out what a caller can't repeat: the defaults, such as a generated id, and the
- * order of a `Map` or `Set`. Fingerprints are stored, so their computation must never change.
+ * order of a `Map`, `Set` or `Table`. Fingerprints are stored, so their computation must never
+ * change.
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -21,6 +22,7 @@ import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import { partsOf } from "../encoding/Nesting.ts"
 import { allParts } from "../encoding/SchemaLayout.ts"
 import { type Codec, replyCodec } from "../encoding/ValueCodec.ts"
+import { fromRows, isTable } from "../table/TableVersion.ts"
 import { defaultOf, type Field, fieldsOf, type Filled, filledIn } from "./FilledFields.ts"
 
 let hashing: Pick<typeof Crypto, "hash"> | undefined
@@ -83,8 +85,8 @@ const sortedBy = <A>(items: Iterable<A>, keyOf: (item: A) => unknown): ReadonlyA
   Arr.sortWith(items, (item) => Formatter.format(keyOf(item)), Order.String)
 
 /**
- * Like `normalized`, but also sorts each `Map` and `Set`, and leaves out the `omitted` paths. The
- * result may lack required fields, so encode it with the `loosened` schema.
+ * Like `normalized`, but also sorts each `Map`, `Set` and `Table`, and leaves out the `omitted`
+ * paths. The result may lack required fields, so encode it with the `loosened` schema.
  */
 const reduced = (value: unknown, omitted: ReadonlySet<string>, path: string): unknown => {
   if (Array.isArray(value)) return value.map((item, i) => reduced(item, omitted, `${path}/${i}`))
@@ -95,12 +97,16 @@ const reduced = (value: unknown, omitted: ReadonlySet<string>, path: string): un
   })
 }
 
+const sortedEntries = (map: Iterable<readonly [unknown, unknown]>): ReadonlyArray<readonly [unknown, unknown]> =>
+  sortedBy(map, ([key]) => key).map(([key, item]) => [key, sorted(item)])
+
 /** Like `reduced`, but leaves out nothing, and so saves building the paths. */
 const sorted = (value: unknown): unknown => {
   if (typeof value !== "object") return value
   if (Array.isArray(value)) return value.map(sorted)
   if (value instanceof Set) return new Set(sortedBy(Array.from(value, sorted), (item) => item))
-  if (value instanceof Map) return new Map(sortedBy(value, ([key]) => key).map(([key, item]) => [key, sorted(item)]))
+  if (value instanceof Map) return new Map(sortedEntries(value))
+  if (isTable(value)) return fromRows(sortedEntries(value), value.size)
   return isPlain(value) ? mapSorted(value, sorted) : value
 }
 

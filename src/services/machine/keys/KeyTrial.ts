@@ -5,6 +5,7 @@
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import { AmbientValues, type Elsewhere } from "../audit/AmbientValues.ts"
+import { fromRows, isTable } from "../table/TableVersion.ts"
 
 type KeyOf = (command: unknown) => unknown
 
@@ -24,7 +25,10 @@ const copyOf = (value: unknown, isReversed: boolean, depth: number): unknown => 
   const ordered = <A>(items: Array<A>): Array<A> => isReversed ? items.toReversed() : items
   if (Array.isArray(value)) return value.map(copy)
   if (value instanceof Set) return new Set(ordered([...value].map(copy)))
-  if (value instanceof Map) return new Map(ordered([...value].map(([key, item]) => [key, copy(item)] as const)))
+  if (value instanceof Map || isTable(value)) {
+    const entries = ordered([...value].map(([key, item]) => [key, copy(item)] as const))
+    return value instanceof Map ? new Map(entries) : fromRows(entries, value.size)
+  }
   // Bytes and objects without fields, such as dates, keep their content where no copy can reach it.
   if (!Predicate.isObject(value) || ArrayBuffer.isView(value) || Object.keys(value).length === 0) return value
   const fields = Object.entries(value).map(([name, field]) => [name, copy(field)] as const)

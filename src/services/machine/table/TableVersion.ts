@@ -254,4 +254,11 @@ export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   }
 }
 
+/** Makes a table with a `builder`, which explains `replaced`. */
+export const fromRows = <K, V>(rows: Iterable<readonly [K, V]>, replaced = 0): Table<K, V> => {
+  const { add, end } = builder<K, V>(replaced)
+  for (const [key, value] of rows) add(key, value)
+  return end()
+}
+
 export const kind: Kind<Table<unknown, unknown>> = { id: tableId, name: "Table", is: isTable, areEqual, builder }

@@ -15,6 +15,7 @@ import * as KeyedCommands from "../../../../src/services/machine/keys/KeyedComma
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
 import { RaftClient } from "../../../../src/services/RaftClient.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import * as Table from "../../../../src/services/Table.ts"
 import { constructed, exact, lossy, schemaOf } from "../state/builtInSchemas.ts"
 import { valuesOf } from "../state/builtInValues.ts"
 import { a, call, deploy, fields, following, keyed, type Release, release, running } from "./releases.ts"
@@ -266,6 +267,15 @@ describe("a repetition", () => {
         "KeyReused"
       )
     }).pipe(running(withMap, 1)))
+
+  const withTable = tillWith({ items: Table.schema(Schema.String, Schema.Int) })
+
+  it.effect("may have a Table in another order", () =>
+    Effect.gen(function*() {
+      yield* pay(withTable, { items: Table.make(["b", 2], ["a", 1]) })
+      assert.strictEqual(yield* pay(withTable, { items: Table.make(["a", 1], ["b", 2]) }), 100)
+      assert.strictEqual(yield* pay(withTable, { items: Table.make(["a", 2], ["b", 1]) }), "KeyReused")
+    }).pipe(running(withTable, 1)))
 
   it.effect("matches the fingerprint of a client of 0.6.0, before or after it", () =>
     Effect.gen(function*() {

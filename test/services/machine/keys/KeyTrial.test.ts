@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as KeyTrial from "../../../../src/services/machine/keys/KeyTrial.ts"
+import * as Table from "../../../../src/services/Table.ts"
 import { a, call, keyed, release, running } from "./releases.ts"
 
 type Payment = typeof a & { readonly id?: string }
@@ -52,6 +53,8 @@ const ordered: ReadonlyArray<readonly [string, unknown, (value: unknown) => stri
   ["a record in a class", new Cart({ counts }), JSON.stringify],
   ["a record in an Option", Option.some(counts), JSON.stringify],
   ["a Map", new Map(Object.entries(counts)), listed],
+  ["a Table", Table.fromIterable(Object.entries(counts)), listed],
+  ["a payload with a Table", { order: "a", items: Table.make(["a", 1]) }, JSON.stringify],
   ["a Set", new Set("ab"), listed]
 ]
 
