@@ -96,13 +96,13 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "FL1i",
     rule: "levels",
-    bug: "clients don't mark new commands, and earlier versions of a program execute them without their new fields",
+    bug: "clients don't mark new commands, which then run without their level",
     file: "src/services/machine/compatibility/CommandLevels.ts",
     find: "return level === 0 ? content : marked(content, level)",
     replace: "return level >= 0 ? content : marked(content, level)",
     caughtBy: "tests",
     tests: upgrades,
-    property: /refuses both while servers of Titan 0\.1\.0 run the first version/
+    property: /takes the command once all servers run that version/
   },
   {
     id: "FL2a",

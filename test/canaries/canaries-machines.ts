@@ -94,9 +94,9 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "NM3b",
     rule: "machines",
     bug: "a command that the leader has refused for a new field stays in its session's entry",
-    file: "src/services/node/own-entries/SchemaDeclarations.ts",
-    find: "this.#refused = command",
-    replace: "void command",
+    file: "src/services/node/requests/CommandRegistration.ts",
+    find: "ifUnreadable === undefined ? taken : parts.ownEntries.voided(taken)",
+    replace: "taken",
     caughtBy: "tests",
     tests: ["test/services/node/own-entries/SchemaDeclarations.test.ts"],
     property: /until every member knows it/

@@ -250,7 +250,7 @@ describe("a typed state machine whose second version has added a command and a f
     apply: (total, command) => command._tag === "Add" ? total + command.by * (command.times ?? 1) : 0,
     levels: [(command) => command._tag === "Reset" || command.times !== undefined]
   })
-  /** The first version on Titan 0.1.0, whose machines have no formats. */
+  /** The first version behind a wrapper that hides its schemas. */
   const Earliest = Layer.effect(
     StateMachine.StateMachine,
     Effect.map(
@@ -275,10 +275,11 @@ describe("a typed state machine whose second version has added a command and a f
       assert.deepStrictEqual(yield* asked({ _tag: "Reset" }), Result.succeed(0))
       assert.deepStrictEqual(yield* asked({ _tag: "Add", by: 2 }), Result.succeed(2))
       assert.deepStrictEqual(yield* asked({ _tag: "Add", by: 2, times: 3 }), Result.succeed(8))
+      assert.strictEqual((yield* cluster.node(yield* leaderOf(cluster)).status).level, 1)
     }))
 
   for (
-    const [name, earlier] of [["of this release", First.layer], ["of Titan 0.1.0", Layer.fresh(Earliest)]] as const
+    const [name, earlier] of [["with schemas", First.layer], ["without schemas", Layer.fresh(Earliest)]] as const
   ) {
     it.effect(`refuses both while servers ${name} run the first version, whichever server leads`, () =>
       Effect.gen(function*() {

@@ -176,7 +176,8 @@ const fill = (own: object, base: object): void => {
     for (const item of base) own.push(item)
     return
   }
-  const [to, from] = [own as Record<string, unknown>, propertiesOf(base)]
+  const to = own as Record<string, unknown>
+  const from = propertiesOf(base)
   for (const key of Object.keys(from)) {
     // An assignment to `__proto__` would set the prototype.
     if (key === "__proto__") Reflect.defineProperty(to, key, data(from[key]))

@@ -63,6 +63,9 @@ for (const [place, programOf, name] of places) {
         yield* deploy(["n1"], second)
         assert.match(yield* add(by), /^not applied: .*command\.by .*upgrade n2 n3\./)
         assert.strictEqual(yield* add(), "2")
+        // A later program would know the field, so the log must not have the refused command.
+        const stored = cluster.disks.get("n1")?.durable().entries ?? assert.fail("no disk")
+        assert.isFalse(stored.some(({ payload }) => "bytes" in payload && Buffer.from(payload.bytes).includes("Ann")))
         yield* lead("n2")
         assert.match(yield* add(by), /^not applied: (the leader does not know command\.by|.*upgrade n2\.)/)
         yield* deploy(["n2", "n3"], second)
