@@ -9,6 +9,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
+import * as SchemaGetter from "effect/SchemaGetter"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { deepStrictEqual } from "node:assert"
@@ -243,6 +244,25 @@ describe("replacing a HashMap with a Table", () => {
   })
   const upgrade = Machine.upgrade(HashedLive, tableShop(NextShop), { state: (all) => Table.fromIterable(all) })
 
+  it("is refused as a transformation, which would store the rows in another order", () => {
+    const rows = Schema.HashMap(Schema.String, Schema.Int).pipe(
+      Schema.decodeTo(Table.schema(Schema.String, Schema.Int), {
+        decode: SchemaGetter.transform((all) => Table.fromIterable(all)),
+        encode: SchemaGetter.transform((all) => HashMap.fromIterable(all))
+      })
+    )
+    const same = <S>(state: S) => Result.succeed({ state, result: Table.empty<string, number>() })
+    assert.throws(
+      () =>
+        Shop.implement({ state: Schema.Struct({ rows }), initial: { rows: Table.empty() } })({
+          Put: same,
+          Drop: (state) => Result.succeed({ state }),
+          All: ({ rows }) => Result.succeed(rows)
+        }),
+      /stores a Table as a HashMap/
+    )
+  })
+
   for (const hasSnapshot of [true, false]) {
     it.effect(
       `is refused at the start, and works as a version; snapshot: ${hasSnapshot}`,
@@ -253,7 +273,7 @@ describe("replacing a HashMap with a Table", () => {
         yield* cluster.crash(odd)
         assert.match(
           failureOf(yield* Effect.exit(cluster.restartWith(odd, { machines: { shop: ShopLive } }))),
-          /state was a HashMap or another collection and is a Table.*Nothing was changed.*upgrade/
+          /state was a HashMap or another collection and is a Table.*Nothing was changed\. Declare the change with upgrade/
         )
         for (const id of [odd, ...cluster.ids.filter((id) => id !== odd)]) {
           yield* cluster.restartWith(id, { machines: { shop: upgrade } })

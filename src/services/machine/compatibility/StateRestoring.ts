@@ -33,6 +33,10 @@ export const keepState =
   "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Or declare the change with upgrade. Until then, start the version that last ran "
   + "here, which can read this state"
 
+export const keepOrder =
+  "Declare the change with upgrade, and convert the map there, such as with Table.fromIterable. Until then, start "
+  + "the version that last ran here, which can read this state"
+
 /**
  * Returns the changes in the schema of the state. Fails if this program would misread a stored
  * state.
@@ -41,14 +45,13 @@ export const stateChangesSince = (
   stored: SchemaLayout | undefined,
   { state }: Format
 ): Effect.Effect<SchemaChanges.Changes | undefined, StorageError> => {
-  const changes = stored === undefined || state === undefined
-    ? undefined
-    : SchemaChanges.between(stored, state, "state")
-  return changes?.misread === undefined
-    ? Effect.succeed(changes)
-    : Effect.fail(
-      refused(`this program's schema of the state does not fit the stored one: ${changes.misread}`, keepState)
-    )
+  if (stored === undefined || state === undefined) return Effect.undefined
+  const changes = SchemaChanges.between(stored, state, "state")
+  if (changes.misread === undefined) return Effect.succeed(changes)
+  const advice = SchemaChanges.reordering(stored, state) === undefined ? keepState : keepOrder
+  return Effect.fail(
+    refused(`this program's schema of the state does not fit the stored one: ${changes.misread}`, advice)
+  )
 }
 
 export type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>
