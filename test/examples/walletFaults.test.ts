@@ -33,8 +33,12 @@ const nextRelease = Effect.flatMap(Servers.projectWith(Servers.root), (directory
     `{ WalletLive as EarlierLive } from "./released/handlers.ts"`
   )
   edit("handlers.ts", "transfers: Schema.Int", "transfers: Schema.Int, currency: Schema.String")
-  edit("handlers.ts", "HashMap.empty(),", `HashMap.empty(), currency: "EUR",`)
-  edit("handlers.ts", "(accounts) => ({ accounts, transfers: 0 })", `(state) => ({ ...state, currency: "EUR" })`)
+  edit("handlers.ts", "Table.empty(),", `Table.empty(), currency: "EUR",`)
+  edit(
+    "handlers.ts",
+    "(accounts) => ({ accounts: Table.fromIterable(accounts), transfers: 0 })",
+    `(state) => ({ ...state, currency: "EUR" })`
+  )
   return Servers.bundle(join(directory, "main.ts"))
 })
 
