@@ -15,8 +15,11 @@ const injected = /ENOSPC|EIO/
 /** Errors that follow a failed disk, but don't name it. */
 const consequences = /the node has stopped|no room for a snapshot/
 
-/** Output of a server that exits because its id has had another disk. */
-const refusedDisk = /with another disk|is already a voter of this cluster, but/
+/**
+ * Output of a server that exits because its id has had another disk. An empty server inside a
+ * program also exits if the cluster began with another list, whereas `titan serve` waits.
+ */
+const refusedDisk = /with another disk|is already a voter of this cluster, but|an existing cluster, .* takes no part: /
 
 /** Output that always shows a defect. */
 const defects = /\bdefect\b|unhandled|uncaught|(?:Type|Range|Reference|Assertion)Error|FATAL ERROR|Invariant/i

@@ -286,11 +286,18 @@ describe("the watch", () => {
     const recording = new Recording()
     const watch = new Watch(recording, timeline)
     const refused = ended(false, 1, "titan: n2 knows n1 with another disk")
+    const program = ended(
+      false,
+      1,
+      "n2 belongs to an existing cluster, which has other peers. n1 takes no part: add it"
+    )
     watch.onEnd({ ...refused, mayBeRefused: true })
+    watch.onEnd({ ...program, mayBeRefused: true })
     assert.deepStrictEqual(recording.violations, [])
     watch.onEnd(refused)
+    watch.onEnd(program)
     watch.onEnd({ ...ended(false, 1, "titan: n1 has forgotten entries"), mayBeRefused: true })
-    assert.lengthOf(recording.violations, 2)
+    assert.lengthOf(recording.violations, 3)
   })
 
   it("reports a new disk that gets a snapshot from before its removal", () => {
