@@ -128,7 +128,7 @@ const titanOf = Effect.fnUntraced(
   }
 )
 
-/** `program` is the peer's server. Each ratio is the first figure divided by that of its column. */
+/** `program` is the peer's server. A ratio divides the `Table`'s figure by the column's. */
 export const bench = Effect.fnUntraced(function*(program: string, options: Options) {
   const chosen = chosenRows(options.rows)
   if (chosen.length === 0) return []

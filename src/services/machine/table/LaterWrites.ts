@@ -50,7 +50,7 @@ export class BySlot {
     this.#unread = first
   }
 
-  /** Returns the first write to each slot from `slotMin` on, or `undefined` if there is none. */
+  /** Returns each slot's first write, except for slots below `slotMin`. Never an empty map. */
   from(slotMin: number): ReadonlyMap<number, Write> | undefined {
     const writes = this.#writes
     for (let write = this.#unread; write.next !== undefined; write = this.#unread = write.next) {

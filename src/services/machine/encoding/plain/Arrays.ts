@@ -16,7 +16,7 @@ import * as Scalars from "./Scalars.ts"
 import { type Code, joined, js } from "./Source.ts"
 import { beginObject, type Field, isNext, readObject, writeHead } from "./Structs.ts"
 
-/** Runs `read` for each of `count` items, each of which must take at least one byte. */
+/** Runs `read` for `count` items. Every item must take at least one byte. */
 const readItems = (read: Code): Code => js`
   const items = [];
   while (items.length < count) {
@@ -68,7 +68,7 @@ const toDecimal = (value: number): number => {
 
 const fromDecimal = (code: number): number => Scalars.fromSigned(Math.floor(code / 16)) / Scalars.powerOfTen(code & 15)
 
-/** Returns the coder for an array of numbers, each of which must meet the `conditions`. */
+/** Returns the coder for an array of numbers. Every number must meet the `conditions`. */
 export const numbers = (conditions: ReadonlyArray<Code>): Coder => {
   const item = Parts.checking({
     write: js`
