@@ -1,7 +1,7 @@
 /**
- * The five rules of durability (D1 to D5, CONTRIBUTING.md, "Durability is a field") and the
- * guarantees of the three loops: writes happen in order, each entry is applied once and in order,
- * callers get their own answers, and time never goes back.
+ * The five rules of durability (D1 to D5; "Durability is a field" in
+ * docs/contributing/internals.md) and the guarantees of the three loops: writes happen in order,
+ * each entry is applied once and in order, callers get their own answers, and time never goes back.
  */
 import type { Canary } from "./canaries.ts"
 

@@ -6,7 +6,7 @@ import { pageOf, root } from "./Pages.ts"
 
 /** Returns the folders of the map, in which two spaces mean one level. */
 const mapped = (): ReadonlyArray<string> => {
-  const map = /```text\n(src\/.*?)```/s.exec(pageOf("CONTRIBUTING.md").text)?.[1] ?? ""
+  const map = /```text\n(src\/.*?)```/s.exec(pageOf("docs/contributing/map.md").text)?.[1] ?? ""
   const parents: Array<string> = []
   return [...map.matchAll(/^( *)([\w-]+\/(?:, [\w-]+\/)*)/gm)].flatMap(([, indent = "", names = ""]) => {
     const depth = indent.length / 2

@@ -25,8 +25,8 @@ describe("the parts", () => {
     assert.deepStrictEqual(others.filter((file) => /["`]long\//.test(read(file))), [])
   })
 
-  it("are those that CONTRIBUTING.md lists", () => {
-    const section = read("CONTRIBUTING.md").split("## Long checks")[1]?.split("\n## ")[0] ?? ""
+  it("are those that the page on checks lists", () => {
+    const section = read("docs/contributing/checks.md").split("## Long checks")[1]?.split("\n## ")[0] ?? ""
     assert.deepStrictEqual(section.match(/(?<=^\| `)\w+/gm), Parts.long.map(({ name }) => name))
   })
 

@@ -1,4 +1,4 @@
-/** The parts of `npm run verify`, which `CONTRIBUTING.md` lists. */
+/** The parts of `npm run verify`, which `docs/contributing/checks.md` lists. */
 import { canaries, type Canary } from "../canaries/canaries.ts"
 import { named } from "../model/bounds.ts"
 import * as Tools from "../tools/Tools.ts"
