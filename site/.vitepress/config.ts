@@ -83,14 +83,19 @@ export default defineConfig({
       { text: "HTTP", link: "/reference/http" }
     ],
     sidebar: [
-      group("The engine", [
+      group("The first hour", [
         ["Start", "/quickstart"],
         ["Your machine", "/machine"],
         ["In an Effect app", "/app"],
         ["Tests", "/testing"],
+        ["In production", "/production"]
+      ]),
+      group("Build an app", [
         ["Model your data", "/modelling"],
+        ["Events and consumers", "/events"],
+        ["Clients", "/clients"],
+        ["Test under faults", "/simulation"],
         ["Guarantees", "/guarantees"],
-        ["In production", "/production"],
         ["How it works", "/ARCHITECTURE"],
         ["Live queries", "/live"],
         ["Change a machine", "/change-machines"],
@@ -116,6 +121,7 @@ export default defineConfig({
       group("Reference", [
         ["State machines", "/reference/state-machines"],
         ["Changes of machines", "/reference/machine-changes"],
+        ["A server in your program", "/reference/programs"],
         ["Tables", "/reference/table"],
         ["Sorted maps", "/reference/sorted-map"],
         ["Test clusters", "/reference/test-clusters"],
@@ -130,6 +136,13 @@ export default defineConfig({
         ["Limits and sizing", "/reference/limits"]
       ]),
       { text: "TypeScript API", link: "/api/", items: apiGroups, collapsed: true },
+      group("Contribute", [
+        ["Contributing", "/CONTRIBUTING"],
+        ["Map of the code", "/contributing/map"],
+        ["Inside a server", "/contributing/internals"],
+        ["All checks", "/contributing/checks"],
+        ["The package", "/contributing/package"]
+      ]),
       group("More", [
         ["Questions and answers", "/faq"],
         ["How Titan is tested", "/PROOF"],

@@ -170,14 +170,20 @@ export const examplesOf = (blocks: ReadonlyArray<Block>, project = root): Readon
   })
 }
 
+/** Returns the files that `page` takes from another page, including those that this one takes. */
+const earlierFilesOf = (page: string, project: string): ReadonlyArray<Block> => {
+  const name = /^<!-- files: (\S+) -->$/m.exec(readFileSync(join(project, page), "utf8"))?.[1]
+  if (name === undefined) return []
+  const earlier = join(dirname(page), name)
+  const blocks = blocksOf(earlier, readFileSync(join(project, earlier), "utf8"))
+  return [...earlierFilesOf(earlier, project), ...blocks.filter((block) => valueOf(block, "file") !== undefined)]
+}
+
 export const blocksIn = (page: string, project = root): ReadonlyArray<Block> => {
-  const text = readFileSync(join(project, page), "utf8")
-  const own = blocksOf(page, text)
+  const own = blocksOf(page, readFileSync(join(project, page), "utf8"))
   // Only a page's own blocks import the files of another page, which checks them itself.
   if (own.length === 0) return []
-  const earlier = /^<!-- files: (\S+) -->$/m.exec(text)?.[1]
-  const before = earlier === undefined ? "" : readFileSync(join(project, dirname(page), earlier), "utf8")
-  return [...blocksOf(page, before).filter((block) => valueOf(block, "file") !== undefined), ...own]
+  return [...earlierFilesOf(page, project).map((block) => ({ ...block, page })), ...own]
 }
 
 export const allBlocks = (): ReadonlyArray<Block> => pages().flatMap((page) => blocksIn(page))

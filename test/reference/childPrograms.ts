@@ -10,7 +10,7 @@ export const childPrograms = `## Your program under titan dev
 | \`TITAN_LISTEN\`, \`TITAN_PEERS\` | \`127.0.0.1:7101\`, and the URLs of all copies | \`--port\` |
 | \`TITAN_DATA_DIR\` | \`.titan/n1\`, as an absolute path | \`--data-dir\` |
 | \`TITAN_CLUSTER\` | \`dev\` | |
-| \`TITAN_DEV_COPY\`, which lets the copy [share its port](../app.md#your-routes-and-titans) without tokens and TLS | \`true\` | |
+| \`TITAN_DEV_COPY\`, which lets the copy [share its port](programs.md#your-routes-and-titans) without tokens and TLS | \`true\` | |
 
 The other copies get the next ports. \`Server.layerConfig\` reads the variables of Titan, including those for [further flags](settings.md#other-ways-to-run-a-server) of \`titan dev\`.
 

@@ -327,7 +327,7 @@ TITAN_ENDPOINTS=http://10.0.0.1:7101,http://10.0.0.2:7101,http://10.0.0.3:7101
 * * * * * titan lock report --once-per 1min --wait 50s -- /opt/make-report.sh
 \`\`\`
 
-One machine runs the command. The others wait, and do nothing once it has ended, even if it failed. If its machine dies before that, another one runs the command after \`--ttl\`. Give \`--once-per\` the time between two runs. A machine leaves the command out if cron called it less than half of this time before or after the last run, by the leader's clock. If its own clock differs from the leader's by half of this time or more, it runs the command and prints a warning.
+One machine runs the command. The others wait, and do nothing once it has ended, even if it failed. If its machine dies before that, another one runs the command after \`--ttl\`. Give \`--once-per\` the time between two runs. A machine leaves the command out if cron called it less than half of this time before or after the last run, by the leader's clock. If its own clock differs from the leader's by half of this time or more, it doesn't run the command, and exits with code 1.
 
 Always use \`--wait\` in a crontab. Without it, \`titan lock\` waits for as long as the cluster can't be reached, and cron starts more and more of them. If the command takes longer than \`--wait\`, the others give up with exit code 123. They print nothing, so cron sends no mail.
 
