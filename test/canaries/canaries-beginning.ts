@@ -8,7 +8,7 @@ const beginning = "src/domain/Bootstrap.ts"
 const recovery = "src/layers/storage/backups/LostQuorum.ts"
 const directed = ["test/domain/Bootstrap.test.ts"]
 const crashes = ["test/domain/BootstrapCrashes.test.ts"]
-const walks = /keeps every property of Figure 3 while its log moves/
+const walks = /while its log jumps, and converges/
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -42,7 +42,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: directed,
-    property: /takes no command before its log has moved/
+    property: /accepts no command before its log has jumped/
   },
   {
     id: "U1d",
@@ -75,7 +75,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: crashes,
-    property: /elects no server with a later no-op once a majority has begun/
+    property: /elects no server that has only a later no-op/
   },
   {
     id: "U1g",
@@ -86,7 +86,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: crashes,
-    property: /goes on with the first of two such leaders/
+    property: /continues with the first of two crashed leaders/
   },
   {
     id: "U1h",
@@ -97,7 +97,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "=== findStart(state).index ? matchIndex",
     caughtBy: "tests",
     tests: crashes,
-    property: /goes on under a leader whose log has not begun/
+    property: /continues under a leader whose log has not jumped/
   },
   {
     id: "U1i",
@@ -108,7 +108,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "false",
     caughtBy: "tests",
     tests: ["test/domain/CompactionInstall.test.ts"],
-    property: /the first one of a new cluster is not discarded/
+    property: /is kept if it is a new cluster's first snapshot/
   },
   {
     id: "U1j",
@@ -119,7 +119,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "progress",
     caughtBy: "tests",
     tests: directed,
-    property: /changes no member before it has committed an entry after the beginning/
+    property: /refuses membership changes until it has committed an entry after the jump/
   },
   {
     id: "U2a",
@@ -163,7 +163,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "isBeginning(state)",
     caughtBy: "tests",
     tests: ["test/domain/BootstrapRecovered.test.ts"],
-    property: /takes no command and no member before its log has moved/
+    property: /refuses commands and membership changes, and delays reads/
   },
   {
     id: "U2e",
@@ -196,6 +196,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "state.isTakingSnapshot || isBeginning(state)",
     caughtBy: "tests",
     tests: ["test/domain/BootstrapRecovered.test.ts"],
-    property: /takes no other snapshot before its log has moved/
+    property: /takes no other snapshot before its log has jumped/
   }
 ]

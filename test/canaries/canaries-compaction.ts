@@ -72,7 +72,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "configuration: { ...configurationAt(state, index), voters: [state.id] } }",
     caughtBy: "tests",
     tests: [compaction],
-    property: /rule M2: the log's new start comes with the configuration in force there/
+    property: /rule M2: records the configuration that is in force at the log's new start/
   },
   {
     id: "S1a",
@@ -113,7 +113,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "while (index > last.index) {",
     caughtBy: "tests",
     tests: [compaction],
-    property: /but for a tail of logTailEntriesMax entries/
+    property: /keeps the last logTailEntriesMax entries as a tail/
   },
   {
     id: "S1e",
@@ -124,7 +124,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (isJoining) index",
     caughtBy: "tests",
     tests: ["test/domain/CompactionSnapshots.test.ts"],
-    property: /compaction is held back, once, for a follower that is receiving the previous one/
+    property: /compaction is postponed once for a follower/
   },
   {
     id: "S1f",
@@ -156,7 +156,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "const taken: NodeState = state",
     caughtBy: "tests",
     tests: [compaction],
-    property: /not while one is under way, and then counted from the end of that one/
+    property: /only after the running snapshot has ended/
   },
   {
     id: "S1i",
@@ -197,7 +197,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "void [logBytesMax, logEntriesMax]",
     caughtBy: "tests",
     tests: [limits],
-    property: /is put off for the size of the last one, but not beyond half of logEntriesMax/
+    property: /is postponed if the last one was large/
   },
   {
     id: "S1m",
@@ -328,7 +328,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "const current = state",
     caughtBy: "tests",
     tests: [install],
-    property: /a newer one is adopted and written with the snapshot/
+    property: /a follower adopts a newer term, writes it with the snapshot/
   },
   {
     id: "I2a",
@@ -360,7 +360,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "turn.commands.push",
     caughtBy: "tests",
     tests: [install],
-    property: /a copy of one that is still being installed is not discarded/
+    property: /is kept if it duplicates one that is being installed/
   },
   {
     id: "S1w",

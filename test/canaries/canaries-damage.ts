@@ -49,7 +49,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: `  if (progress._tag === "Snapshot") return\n  //`,
     caughtBy: "tests",
     tests: [snapshots],
-    property: /and no entries meanwhile, only heartbeats/
+    property: /sends only heartbeats during the transfer/
   },
   {
     id: "P2f",
@@ -60,7 +60,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return progress.matchIndex < 0\n",
     caughtBy: "tests",
     tests: [snapshots],
-    property: /too old by the time it is installed: the next one follows/
+    property: /if a snapshot is outdated when it is installed/
   },
   {
     id: "P2g",
@@ -71,7 +71,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "    return isTooOld && progress.matchIndex < 0\n",
     caughtBy: "tests",
     tests: [snapshots],
-    property: /too old, and its acknowledgement lost/
+    property: /if an outdated snapshot's acknowledgement is lost/
   },
   {
     id: "P2h",
@@ -103,7 +103,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (hasLostState) {",
     caughtBy: "tests",
     tests: [damage],
-    property: /commits entries with its help/
+    property: /commits entries with that server's help/
   },
   {
     id: "N1b",
@@ -168,7 +168,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "needsSnapshot(follower) ? last.index < 0 :",
     caughtBy: "tests",
     tests: [damage],
-    property: /discards an earlier one, which would leave a gap/
+    property: /discards an older snapshot, which would leave a gap/
   },
   {
     id: "N1h",
@@ -189,7 +189,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "state,\n      from",
     caughtBy: "tests",
     tests: [damage],
-    property: /accepts its answers: they confirm reads, and keep the leader in office/
+    property: /counts that server's answers, which confirm reads/
   },
   {
     id: "N1j",
@@ -236,7 +236,7 @@ export const canaries: ReadonlyArray<Canary> = [
       `progress.nextIndex > state.log.lastIndex || progress._tag === "Snapshot" || progress.needsState) return state`,
     caughtBy: "tests",
     tests: ["test/services/RaftNodeSnapshots.test.ts", "test/domain/CompactionDamage.test.ts"],
-    property: /stores entries and acknowledges them|sends it entries meanwhile/
+    property: /stores entries and acknowledges them|keeps sending entries to that server/
   },
   {
     id: "N2c",

@@ -92,7 +92,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "const held = entries.length === 0 ? start - 1 : entries[entries.length - 1]?.index ?? 0",
     caughtBy: "tests",
     tests: ["test/domain/CommandWrites.test.ts"],
-    property: /merge, then write/
+    property: /a merged write leaves the same disk/
   },
   {
     id: "D4c",

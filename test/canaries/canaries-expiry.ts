@@ -100,7 +100,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: [directed],
-    property: /the least recently used one first/
+    property: /the least recently used session expires first/
   },
   {
     id: "R5j",
@@ -111,7 +111,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "- lastUsedMs >= this.#timeoutMs",
     caughtBy: "tests",
     tests: [directed],
-    property: /after their time, by the stamps of leaders alone/
+    property: /sessions expire by the leaders' timestamps alone/
   },
   {
     id: "R5k",

@@ -35,7 +35,7 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/Election.ts",
     find: "if (isJoining(state) || last.index",
     replace: "if (last.index",
-    property: /elects no candidate that has the old members/
+    property: /helps to elect no candidate that has an outdated configuration/
   },
   {
     ...joining,
@@ -52,7 +52,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a joiner installs a snapshot before it has an answer",
     find: "wantedIndex(state) ?? Infinity",
     replace: "wantedIndex(state) ?? 0",
-    property: /does not lead alone by the snapshot/
+    property: /does not elect itself from an old snapshot/
   },
   {
     ...joining,
@@ -126,7 +126,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "const index = log.lastIndex + 1",
     replace: `const index = log.lastIndex
   return { ...state, role: { ...role, joinAsks: new Map(role.joinAsks).set(from, { ask, index }) } }`,
-    property: /holds the vote of a lost disk does not win/
+    property: /cannot win with a vote from before the voter lost its disk/
   },
   {
     ...joining,
@@ -170,7 +170,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a joiner follows every later answer, so a busy leader never has its snapshot",
     find: " && wantedIndex(state) === undefined",
     replace: "",
-    property: /asks for the snapshot of the first answer/
+    property: /asks for a snapshot at the index of the leader's first answer/
   },
   {
     ...joining,
@@ -196,7 +196,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "the leader appends a no-op before its log has moved",
     find: "mustMove(state) || ",
     replace: "",
-    property: /appends nothing before the log of a recovered cluster has moved/
+    property: /appends nothing before the log of a recovered cluster has jumped/
   },
   {
     ...replacing,
@@ -204,7 +204,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a spare is promoted beyond the number",
     find: "voters.length >= keepVoters",
     replace: "voters.length > keepVoters",
-    property: /lets a further server wait as a learner/
+    property: /keeps an extra server as a spare learner/
   },
   {
     ...replacing,
@@ -212,7 +212,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a voter is replaced at its first silence",
     find: "silentMs(id) >= settings.replaceAfterMs",
     replace: "silentMs(id) > 0",
-    property: /after the time of silence and not before/
+    property: /only after it has been silent for the configured time/
   },
   {
     ...replacing,
@@ -291,7 +291,7 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/Silences.ts",
     find: "if (!latest.voters.includes(id)) return true",
     replace: "return true",
-    property: /has got the vote with a hung disk/
+    property: /became a voter with a hung disk/
   },
   {
     ...replacing,

@@ -115,7 +115,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (commitIndex < latestIndex) return current",
     caughtBy: "tests",
     tests: ["test/domain/MembershipInterrupted.test.ts"],
-    property: /is not left before an entry of the next leader's own term/
+    property: /a new leader stays in it until an entry of its own term is committed/
   },
   {
     id: "M4j",
@@ -182,7 +182,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "[...voters, ...learners]",
     caughtBy: "tests",
     tests: [membership],
-    property: /a leader that finds it in its log leaves it/
+    property: /a new leader that inherits a joint configuration leaves it/
   },
   {
     id: "M4p",
@@ -267,7 +267,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "&& known?.hasKeptUp === true",
     caughtBy: "tests",
     tests: [learners],
-    property: /is not promoted by an earlier round after it has stopped/
+    property: /if it has stopped since it caught up/
   },
 
   {
@@ -368,7 +368,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: `if (typeof next === "string") return state`,
     caughtBy: "tests",
     tests: [learners],
-    property: /is not promoted when so many are silent/
+    property: /is not promoted while too many voters are silent/
   },
   {
     id: "M5n",
@@ -379,6 +379,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (isDue && progress === undefined && ",
     caughtBy: "tests",
     tests: [learners],
-    property: /reported after a hundred election timeouts|is also reported/
+    property: /reported repeatedly after 100 election timeouts|is also reported/
   }
 ]

@@ -37,7 +37,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return canStand ? { ...state, deadlineMs: turn.nowMs } : state",
     caughtBy: "tests",
     tests: [transfer],
-    property: /the successor leads at once/
+    property: /the successor is elected at once/
   },
   {
     id: "M7d",
@@ -121,7 +121,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "hasHandedOver: true, sentRounds: [] }",
     caughtBy: "tests",
     tests: [transfer],
-    property: /voids the lease/
+    property: /disables the lease/
   },
   {
     id: "M7m",
@@ -132,7 +132,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "hasHandedOver: false, readLeaseUntilMs",
     caughtBy: "tests",
     tests: ["test/domain/Transfer.test.ts"],
-    property: /voids the lease, for all of this leadership/
+    property: /disables the lease for the rest of the term/
   },
   {
     id: "M7n",
@@ -237,7 +237,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "matchIndex(state, a) - matchIndex(state, b))[0]",
     caughtBy: "tests",
     tests: [transfer],
-    property: /without a name the voter that has most of the log takes over/
+    property: /without a named successor, the voter with the longest log takes over/
   },
   {
     id: "M7w",
@@ -291,6 +291,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: [transfer],
-    property: /tells no other server to stand against its successor/
+    property: /asks no second server to stand for election/
   }
 ]

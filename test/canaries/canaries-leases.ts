@@ -62,7 +62,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "configuration.latest.voters.length <= 3",
     caughtBy: "tests",
     tests: ["test/domain/FollowerReads.test.ts"],
-    property: /a learner's is answered by a round/
+    property: /answers a learner only after a heartbeat round/
   },
   {
     id: "F1r",
@@ -73,7 +73,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "requestIds: [], readIndex: state.commitIndex",
     caughtBy: "tests",
     tests: ["test/domain/FollowerReads.test.ts"],
-    property: /it answers with the no-op's index/
+    property: /answers with the index of its no-op/
   },
   {
     id: "F1d",
@@ -140,7 +140,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return state",
     caughtBy: "tests",
     tests: [followerReads],
-    property: /is asked for again by the third heartbeat/
+    property: /repeats its ReadIndex request by the third heartbeat/
   },
   {
     id: "F1k",
@@ -151,7 +151,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "void isInVain",
     caughtBy: "tests",
     tests: [followerReads],
-    property: /is refused if the leader is heard but never answers/
+    property: /if the leader sends heartbeats but no answer/
   },
   {
     id: "F1l",
@@ -173,7 +173,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return after",
     caughtBy: "tests",
     tests: [followerReads],
-    property: /is refused once another server leads/
+    property: /is refused exactly once when the leader or the term changes/
   },
   {
     id: "F1n",
@@ -184,7 +184,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "return next",
     caughtBy: "tests",
     tests: [followerReads],
-    property: /waits for the next question if it arrives while one is under way/
+    property: /waits for the next ReadIndex request if one is in flight/
   },
   {
     id: "F1o",
@@ -249,7 +249,7 @@ export const canaries: ReadonlyArray<Canary> = [
   const state = { ...next, carried, role: isCarried ? { ...next.role, readLeaseUntilMs: carried } : next.role }`,
     caughtBy: "tests",
     tests: ["test/domain/ReadIndexLeases.test.ts"],
-    property: /void after a step-down/
+    property: /ends when the leader steps down/
   },
   {
     id: "R3e",
@@ -349,7 +349,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "hardState.term === 0 ?",
     caughtBy: "tests",
     tests: [leases],
-    property: /nor after a restart, whatever was durable of the term by then/
+    property: /the promise holds after a restart/
   },
   {
     id: "R3n",

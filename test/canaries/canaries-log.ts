@@ -195,7 +195,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: [replication],
-    property: /a match beyond the leader's log is ignored/
+    property: /an acknowledgement beyond the leader's log is ignored/
   },
   {
     id: "L4f",

@@ -252,7 +252,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "met",
     caughtBy: "tests",
     tests: ["test/services/machine/state/Blocks.test.ts"],
-    property: /differ only before sorting/
+    property: /as a difference only in the exact hash/
   },
   {
     id: "TB1",

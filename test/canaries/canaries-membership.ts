@@ -290,6 +290,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: ["test/domain/MembershipReconfigure.test.ts"],
-    property: /also if only both configurations together do/
+    property: /even if only the joint configuration is/
   }
 ]

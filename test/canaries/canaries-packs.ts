@@ -36,7 +36,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "command: Packs.join(parts, heads)",
     replace: "command: Object(items[0]).sent ??= Packs.join(parts, heads)",
     ...tested,
-    property: /lacks the calls that were interrupted/
+    property: /leaves out the calls that were interrupted/
   },
   {
     id: "PK4",

@@ -72,7 +72,7 @@ export const canaries: ReadonlyArray<Canary> = [
         : state\n`,
     caughtBy: "tests",
     tests: [commit],
-    property: /a late completion from an older leadership proves nothing/
+    property: /a write that completes late, from an earlier term/
   },
   {
     id: "L6e",
@@ -315,7 +315,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (false)",
     caughtBy: "tests",
     tests: [forgotten],
-    property: /counts for no commit/
+    property: /counts towards no commit/
   },
   {
     id: "L11e",

@@ -63,7 +63,7 @@ export const canaries: ReadonlyArray<Canary> = [
         result: { _tag: "Rejected", prevIndex: message.prev.index, conflict: { term: undefined, index: message.prev.index } } })`,
     caughtBy: "tests",
     tests: ["test/domain/ReadIndex.test.ts"],
-    property: /an answer to a leader of an older term echoes none of its rounds/
+    property: /an answer to a leader of an older term names no round/
   },
   {
     id: "R2e",

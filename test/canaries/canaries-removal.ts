@@ -52,7 +52,7 @@ export const canaries: ReadonlyArray<Canary> = [
   return next.voters.includes(state.id) ? changed : becomeFollower(changed, undefined, turn)`,
     caughtBy: "tests",
     tests: [membership],
-    property: /steps down when the change is committed/
+    property: /steps down at the commit/
   },
   {
     id: "M6e",
@@ -94,7 +94,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "becomeFollower(state, undefined, turn)",
     caughtBy: "tests",
     tests: [membership],
-    property: /the best voter takes over/
+    property: /hands over to the most up-to-date voter/
   },
   {
     id: "M6i",
@@ -181,6 +181,6 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "role.transfer !== undefined || (isJoint(latest) && id === \"\")",
     caughtBy: "tests",
     tests: ["test/domain/MembershipReconfigure.test.ts"],
-    property: /takes nothing more once the configuration without it is written/
+    property: /accepts no request once the configuration without it is written/
   }
 ]

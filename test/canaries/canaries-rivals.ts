@@ -56,6 +56,6 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a candidate with a rival does not wait for slow voters",
     find: "silent.length <= 1",
     replace: "silent.length >= 0",
-    property: /keeps it while slow voters may still elect it/
+    property: /keeps the extension while slow voters may still elect it/
   }
 ]

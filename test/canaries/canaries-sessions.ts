@@ -73,7 +73,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "firstUnanswered",
     caughtBy: "tests",
     tests: [directed],
-    property: /never counts as answered itself/
+    property: /keeps its answer even if its client claims/
   },
   {
     id: "R4s7",

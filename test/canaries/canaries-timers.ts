@@ -260,7 +260,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     caughtBy: "tests",
     tests: [waits],
-    property: /is no successor/
+    property: /cannot take over the leadership/
   },
   {
     id: "L12b",
@@ -343,7 +343,7 @@ export const canaries: ReadonlyArray<Canary> = [
 }`,
     caughtBy: "tests",
     tests: ["test/domain/ElectionVotes.test.ts"],
-    property: /a request is judged by the log of the state it meets/
+    property: /a request is judged by the log at its arrival/
   },
   {
     id: "V11b",

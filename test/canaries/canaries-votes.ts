@@ -250,7 +250,7 @@ export const canaries: ReadonlyArray<Canary> = [
   const voters = [...only, ...learners]`,
     caughtBy: "tests",
     tests: [votes],
-    property: /votes of a learner and of an unknown server do not count|three votes of five win, and no two/
+    property: /votes of a learner and of an unknown server do not count|three votes of five win, and two do not/
   },
   {
     id: "V7e",

@@ -34,8 +34,8 @@ const leader = (graceMs: number): NodeState =>
     grace(graceMs)
   ], 1000).state
 
-describe("a follower with grace", () => {
-  it("stretches the timeout that it has drawn, also if the grace comes later", () => {
+describe("a follower whose timeouts are extended by a grace period", () => {
+  it("extends its random election timeout, even if the grace period is set later", () => {
     const drawnMs = nextDeadlineMs(follower(0)) - 1000
     const state = follower(900)
     assert.strictEqual(nextDeadlineMs(state), 1000 + 4 * drawnMs)
@@ -43,14 +43,14 @@ describe("a follower with grace", () => {
     assert.strictEqual(stepped(state, ticked, 1000 + 4 * drawnMs).state.role._tag, "PreCandidate")
   })
 
-  it("denies pre-votes for its shortest stretched timeout, but not to its own leader", () => {
+  it("denies pre-votes during its shortest extended timeout, except to its own leader", () => {
     assert.isTrue(grants(follower(0), "n3", 1150))
     assert.isFalse(grants(follower(900), "n3", 1599))
     assert.isTrue(grants(follower(900), "n3", 1600))
     assert.isTrue(grants(follower(900), "n2", 1150))
   })
 
-  it("gives none to a leader whose connection has closed, until it hears that leader again", () => {
+  it("uses the normal timeout after its leader's connection closes, until it hears that leader again", () => {
     const lost = (peer: string) => stepped(follower(900), { _tag: "PeerLost", peer }, 1010).state
     assert.strictEqual(nextDeadlineMs(lost("n3")), nextDeadlineMs(follower(900)))
     assert.strictEqual(nextDeadlineMs(lost("n2")), nextDeadlineMs(follower(0)))
@@ -71,13 +71,13 @@ describe("a follower with grace", () => {
     assert.strictEqual(cluster.replies.get(read)?._tag, "Refused")
   })
 
-  it("promises its leader no more than the configured minimum", () => {
+  it("does not extend the lease that it promises its leader", () => {
     assert.strictEqual(stepped(follower(900), heartbeat, 1100).state.leaseUntilMs, 1250)
   })
 })
 
-describe("in an election, grace", () => {
-  it("does not delay a server that waits for nobody", () => {
+describe("in an election, the grace period", () => {
+  it("does not delay a server that is waiting for no leader or candidate", () => {
     const started = stepped(node(), grace(900), 0).state
     assert.strictEqual(nextDeadlineMs(started), nextDeadlineMs(node()))
     const asking = stepped(follower(900), ticked, 3000).state
@@ -96,8 +96,8 @@ describe("in an election, grace", () => {
   })
 })
 
-describe("a leader with grace", () => {
-  it("waits as much longer for a majority before it steps down", () => {
+describe("a leader with a grace period", () => {
+  it("waits longer by that period for a majority before it steps down", () => {
     assert.strictEqual(stepped(leader(0), ticked, 1300).state.role._tag, "Follower")
     assert.strictEqual(stepped(leader(900), ticked, 2199).state.role._tag, "Leader")
     assert.strictEqual(stepped(leader(900), ticked, 2200).state.role._tag, "Follower")

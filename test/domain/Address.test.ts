@@ -17,7 +17,7 @@ const three = Configuration.ofVoters(
 const situated = (index: number, configuration: Configuration.Configuration) => ({ index, configuration })
 
 describe("a member that has moved", () => {
-  it("gets its new address by an entry that changes nothing else; a server that is not a member gets none", () => {
+  it("gets its new address through an entry that changes nothing else; a non-member gets no such entry", () => {
     const next = AddressChange.moved(three, new Map([["n3", place(33)], ["n9", place(9)]]))
     assert.deepStrictEqual(next, { ...three, addresses: new Map([...three.addresses, ["n3", place(33)]]) })
     assert.strictEqual(AddressChange.moved(three, new Map([["n3", place(3)]])), three)

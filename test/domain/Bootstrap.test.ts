@@ -19,8 +19,8 @@ const accepted = (cluster: PureCluster): ReadonlyArray<string> =>
     reply._tag === "Accepted" ? [`${reply.id.term}.${reply.id.index}`] : []
   )
 
-describe("a new cluster whose numbers come from the clock", () => {
-  it("begins in the term of the clock, with a log at an index that follows from it, on every server", () => {
+describe("a new cluster that derives its first term and log index from the clock", () => {
+  it("starts in the term that the clock gives, and every server's log jumps to the matching index", () => {
     const cluster = newCluster()
     assert.strictEqual(cluster.elect("n1").term, 20)
     cluster.run(1000)
@@ -33,7 +33,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     }
   })
 
-  it("takes the clock's term again at each start of a sole voter, which may run on an old copy", () => {
+  it("derives the term anew at each start of a sole voter, which may run on an old copy of its disk", () => {
     for (const [ids, term] of [[["n1"], 500], [voters, 21]] as const) {
       let numbering = counted
       const cluster = new PureCluster({ voters: ids, numberingOf: () => numbering })
@@ -46,7 +46,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     }
   })
 
-  it("takes no command before its log has moved", () => {
+  it("accepts no command before its log has jumped to its first index", () => {
     const cluster = newCluster()
     cluster.holdDisk("n1")
     cluster.nowMs += 10_000
@@ -78,7 +78,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     cluster.converge()
   })
 
-  it("changes no member before it has committed an entry after the beginning", () => {
+  it("refuses membership changes until it has committed an entry after the jump", () => {
     const cluster = newCluster()
     cluster.nowMs += cluster.settings.electionTimeoutMsMax
     cluster.timeout("n1")
@@ -96,7 +96,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     assert.deepStrictEqual(cluster.replies.get(later), { _tag: "Completed" })
   })
 
-  it("begins above everything that an earlier cluster has written", () => {
+  it("starts above every index that an earlier cluster has written", () => {
     const [before, now] = [Date.UTC(2030, 0, 1), Date.UTC(2030, 0, 1, 0, 0, 1)].map(Numbering.at)
     assert.strictEqual(before?.firstTerm, (365 * 4 + 1) * 86_400 * 4)
     assert.strictEqual(now?.firstTerm, (before?.firstTerm ?? 0) + 4)
@@ -104,7 +104,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     assert.strictEqual(next - last, 131_072)
   })
 
-  it("counts from 1 if the clock cannot be right, or if the servers take no numbers from it", () => {
+  it("counts from 1 if the clock is implausible, or if numbering by the clock is off", () => {
     for (const at of [0, Date.UTC(2025, 11, 31), Date.UTC(2026, 0, 1), Date.UTC(2100, 0, 1)]) {
       assert.strictEqual(Numbering.at(at).firstTerm, 0)
     }
@@ -114,7 +114,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     assert.deepStrictEqual(accepted(cluster), ["1.2"])
   })
 
-  it("counts the entries that a learner lacks from the beginning of its log", () => {
+  it("measures a learner's lag from the log's first index, and not from 1", () => {
     const cluster = new PureCluster({ voters, numberingOf: () => Numbering.at(Date.UTC(2030, 0, 1)) })
     cluster.elect("n1")
     cluster.run(1000)
@@ -141,7 +141,7 @@ describe("a new cluster whose numbers come from the clock", () => {
     }
   })
 
-  it("serves no read on a server that has begun, if its leader counts from 1", () => {
+  it("serves no read on a server whose log has jumped, if its leader counts from 1", () => {
     const cluster = new PureCluster({
       voters,
       numberingOf: (id) => id === "n1" ? counted : Numbering.countingFromOne
@@ -168,7 +168,7 @@ describe("a new cluster whose numbers come from the clock", () => {
   })
 
   it(
-    "keeps every property of Figure 3 while its log moves, and agrees in the end",
+    "keeps Raft's safety properties (Figure 3) while its log jumps, and converges",
     { tags: "slow", timeout: 60_000 },
     () => {
       const done = { twice: 0 }

@@ -54,8 +54,8 @@ const goesOn = (cluster: PureCluster): void => {
   for (const id of cluster.ids) if (cluster.isUp(id)) assert.isAtLeast(cluster.state(id).commitIndex, index, id)
 }
 
-describe("a new cluster whose leaders crash while its log begins", () => {
-  it("goes on with the first of two such leaders, if the second one is lost", () => {
+describe("a new cluster whose leaders crash while its log jumps to its first index", () => {
+  it("continues with the first of two crashed leaders, if the second one is lost", () => {
     const cluster = newCluster(three)
     cluster.cut("n1", "n3")
     beginAndCrash(cluster, "n1")
@@ -67,7 +67,7 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("goes on with another leader if the first has no room for the snapshot that begins the log", () => {
+  it("elects another leader if the first has no room for the initial snapshot", () => {
     const cluster = newCluster(three)
     cluster.nowMs += cluster.settings.electionTimeoutMsMax
     cluster.timeout("n1")
@@ -80,7 +80,7 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("goes on with three of five servers if one of them has begun", () => {
+  it("continues with three of five servers if the log of one of them has jumped", () => {
     const cluster = newCluster(five)
     beginAndCrash(cluster, "n1")
     beginAndCrash(cluster, "n2")
@@ -90,7 +90,7 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("goes on under a leader whose log has not begun, if its majority needs a server whose log has", () => {
+  it("continues under a leader whose log has not jumped, if its majority needs a server whose log has", () => {
     // Without check-quorum, this leader never steps down by itself.
     const cluster = newCluster(five, { checkQuorum: false })
     beginAndCrash(cluster, "n1")
@@ -105,7 +105,7 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("elects no server with a later no-op once a majority has begun", () => {
+  it("elects no server that has only a later no-op, once the logs of a majority have jumped", () => {
     const cluster = newCluster(five)
     // n1 leads term 20 and n4 leads term 21, but no other server gets their first no-ops.
     for (const id of ["n1", "n4"]) {
@@ -133,7 +133,7 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("elects a leader and keeps every property, whichever servers crash when, and whichever majority is left", {
+  it("elects a leader and stays safe, for any order of crashes and any remaining majority", {
     tags: "slow"
   }, () => {
     const done = { begun: 0, led: 0 }

@@ -43,13 +43,13 @@ describe("a recovered cluster", () => {
     assert.strictEqual(cluster.state("n1").commitIndex, movesTo + 3)
   })
 
-  it("moves even if its old log holds only no-ops", () => {
+  it("jumps to new indices even if its old log holds only no-ops", () => {
     const cluster = recovered(old.filter(({ index }) => index === 1))
     cluster.run(1000)
     assert.strictEqual(cluster.disk("n1").prev.index, movesTo)
   })
 
-  it("takes no command and no member before its log has moved, and answers reads only after that", () => {
+  it("refuses commands and membership changes, and delays reads, until its log has jumped to new indices", () => {
     const cluster = recovered()
     cluster.stillWriting.add("n1")
     cluster.run(1000)
@@ -81,7 +81,7 @@ describe("a recovered cluster", () => {
     assert.deepStrictEqual(cluster.replies.get(request), { _tag: "Refused", refusal: { _tag: "Overloaded" } })
   })
 
-  it("takes no other snapshot before its log has moved, so that old entries get the same numbers after a crash", () => {
+  it("takes no other snapshot before its log has jumped, so that old entries keep their indices after a crash", () => {
     const indices = new Set<number>()
     for (let crashAt = 0;; crashAt++) {
       const cluster = recovered(old, { snapshotEntries: 1, snapshotBytes: 1 })
@@ -94,7 +94,7 @@ describe("a recovered cluster", () => {
     assert.isAbove(Math.max(...indices), movesTo)
   })
 
-  it("moves to the same index with the same state after a power loss at any point", () => {
+  it("jumps to the same index with the same state after a power loss at any point", () => {
     let crashes = 0
     for (let crashAt = 0;; crashAt++) {
       const cluster = recovered()

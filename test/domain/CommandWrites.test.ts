@@ -54,7 +54,7 @@ const randomWrites = (
 }
 
 describe("mergeWrites", () => {
-  it("merge, then write leaves the same disk as separate writes (5,000 seeds)", () => {
+  it("a merged write leaves the same disk as the separate writes (5,000 seeds)", () => {
     for (let seed = 0; seed < 5000; seed++) {
       const writes = randomWrites(randomBelow(seed), seed % 2 === 0 ? "Nowhere" : "First")
       const one = emptyDisk()

@@ -85,7 +85,7 @@ describe("§7: a snapshot is due", () => {
     )
   })
 
-  it("but only once those bytes reach snapshotGrowthPercent of the last snapshot: a large state is written less often", () => {
+  it("only once the applied bytes reach snapshotGrowthPercent of the last snapshot, so a large state is written less often", () => {
     // A snapshot takes as many bytes as a hundred entries.
     const grown = (snapshotGrowthPercent: number) => {
       const before = following(20, { snapshotEntries: 1, snapshotGrowthPercent, logTailEntriesMax: 0 })
@@ -94,7 +94,7 @@ describe("§7: a snapshot is due", () => {
     assert.deepEqual([grown(0), grown(1), grown(2), grown(3), grown(5)], [[2], [2], [3], [4], [6]])
   })
 
-  it("not while one is under way, and then counted from the end of that one", () => {
+  it("only after the running snapshot has ended, counting from the end of that one", () => {
     const { state } = after(following(20, { snapshotEntries: 5 }), [applied(5)], 1000)
     assert.isTrue(state.isTakingSnapshot)
     assert.deepEqual(askedAfter(state, upTo(9, 6)), [])
@@ -103,7 +103,7 @@ describe("§7: a snapshot is due", () => {
     assert.deepEqual(askedAfter(next, upTo(20, 10)), [10])
   })
 
-  it("not for entries that were applied before, even if the state machine reports them again", () => {
+  it("only for newly applied entries, even if the state machine reports old ones again", () => {
     const { state } = after(following(9, { snapshotEntries: 5 }), [applied(4)], 1000)
     for (const index of [4, 3, 0]) assert.strictEqual(stepped(state, applied(index), 1000).state, state)
   })
@@ -127,7 +127,7 @@ describe("§7: a snapshot is due", () => {
     assert.deepEqual(askedAfter(committed.state, upTo(19, 11)), [15])
   })
 
-  it("on leaders and followers alike, on each by itself (§7: servers take snapshots independently)", () => {
+  it("on leaders and followers alike (§7: servers take snapshots independently)", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], settings: { snapshotEntries: 3 } })
     cluster.elect("n1")
     cluster.propose("n1", "a", "b")
@@ -139,11 +139,11 @@ describe("§7: a snapshot is due", () => {
   })
 })
 
-describe("§7: what the log drops after a snapshot", () => {
+describe("§7: compaction after a snapshot", () => {
   const prevAfter = (before: NodeState, events: ReadonlyArray<Event>): number =>
     after(before, events, 1000).state.log.prev.index
 
-  it("only entries that the snapshot holds, and none that is not committed and applied", () => {
+  it("drops only entries that the snapshot holds, and that are committed and applied", () => {
     const before = following(10, { logTailEntriesMax: 0 }, 8)
     const { commands, state } = after(before, [applied(7), taken(5)], 1000)
     assert.deepEqual(state.log.prev, { term: 1, index: 5 })
@@ -151,7 +151,7 @@ describe("§7: what the log drops after a snapshot", () => {
     assert.deepEqual(commands, [{ _tag: "Compact", start: { prev: { term: 1, index: 5 }, configuration } }])
   })
 
-  it("everything but for a tail of logTailEntriesMax entries", () => {
+  it("keeps the last logTailEntriesMax entries as a tail", () => {
     for (const logTailEntriesMax of [0, 1, 4, 7]) {
       assert.strictEqual(prevAfter(following(9, { logTailEntriesMax }), [applied(8), taken(8)]), 8 - logTailEntriesMax)
     }
@@ -159,14 +159,14 @@ describe("§7: what the log drops after a snapshot", () => {
     assert.deepEqual([commands, state.log.prev.index, state.snapshot.last.index], [[], 0, 8])
   })
 
-  it("everything but for a tail of at most a quarter of snapshotBytes", () => {
+  it("keeps a tail of at most a quarter of snapshotBytes", () => {
     const tail = (snapshotBytes: number) =>
       9 - prevAfter(following(9, { snapshotBytes, snapshotEntries: 99 }), [applied(9), taken(9)])
     const each = memoryBytes(entry(1, 1))
     assert.deepEqual([4 * each - 1, 4 * each, 12 * each - 1, 12 * each].map(tail), [0, 1, 2, 3])
   })
 
-  it("everything before the tail, as that is defined (300 seeds)", () => {
+  it("keeps the longest tail that fits both limits (300 seeds)", () => {
     for (let seed = 0; seed < 300; seed++) {
       const below = randomBelow(seed)
       const settings = { logTailEntriesMax: below(12), snapshotBytes: 1 + below(50 * size) }
@@ -192,7 +192,7 @@ describe("§7: what the log drops after a snapshot", () => {
     }
   })
 
-  it("rule M2: the log's new start comes with the configuration in force there", () => {
+  it("rule M2: records the configuration that is in force at the log's new start", () => {
     const five = Configuration.make({ voters: ["n1", "n2", "n3", "n4", "n5"], learners: ["n6"] })
     const before = {
       ...following(9, { logTailEntriesMax: 2 }),

@@ -33,8 +33,8 @@ const installs = (last: EntryId): Event => ({
   snapshot: { last, configuration: damaged().configuration.latest, sizeBytes: 1 }
 })
 
-describe("a server that needs a snapshot", () => {
-  it("reports this at each heartbeat, wherever the heartbeat says that the logs agree", () => {
+describe("a server that has lost its snapshot", () => {
+  it("asks for a snapshot at each heartbeat, whichever entry the heartbeat names as the previous one", () => {
     const before = damaged()
     for (const message of [append(at(2, 12), [], 7), append(at(1, 5), [], 7), append(at(3, 20), [], 7)]) {
       const { commands, promised, sent, state } = stepped(before, message, 1000)
@@ -94,7 +94,7 @@ describe("a server that needs a snapshot", () => {
     }
   })
 
-  it("discards an earlier one, which would leave a gap, without an answer to its leader", () => {
+  it("discards an older snapshot, which would leave a gap, and does not answer its leader", () => {
     const { commands, promised, sent, state } = stepped(damaged(), installs(at(1, 9)), 1000)
     assert.deepEqual([sent, promised, state.log], [[], [], damaged().log])
     assert.deepEqual(commands.filter(({ _tag }) => _tag === "DiscardSnapshot"), [
@@ -102,7 +102,7 @@ describe("a server that needs a snapshot", () => {
     ])
   })
 
-  it("is no server whose log begins at 1: that one applies its whole log again", () => {
+  it("needs none if its log begins at index 1, and applies the whole log again", () => {
     const state = stepped(node({ terms: [1, 2], term: 3 }), append(at(2, 2)), 1000)
     assert.deepEqual(state.commands.filter(({ _tag }) => _tag === "Apply"), [{ _tag: "Apply", from: 1, to: 2 }])
   })
@@ -139,8 +139,8 @@ const recovered = (cluster: PureCluster): void => {
   assert.strictEqual(progressOf(cluster)?._tag, "Replicate")
 }
 
-describe("the leader of a server that needs a snapshot", () => {
-  it("sends its latest one, and no entry is lost that the server had acknowledged (rule L4)", () => {
+describe("the leader of a server that has lost its snapshot", () => {
+  it("sends its latest snapshot, and loses no entry that the server had acknowledged (rule L4)", () => {
     const cluster = losing(true)
     assert.deepEqual([cluster.state("n3").snapshot.last.index, cluster.state("n3").log.prev.index], [0, 4])
     cluster.timeout("n1")
@@ -155,7 +155,7 @@ describe("the leader of a server that needs a snapshot", () => {
     recovered(cluster)
   })
 
-  it("takes a new one if its own ends too early, and then sends it", () => {
+  it("takes and sends a new snapshot if its own ends too early", () => {
     const cluster = losing(false)
     cluster.timeout("n1")
     cluster.settle()
@@ -167,7 +167,7 @@ describe("the leader of a server that needs a snapshot", () => {
     recovered(cluster)
   })
 
-  it("requests a new one only once, however often the server reports its need", () => {
+  it("starts only one new snapshot, however often the server asks", () => {
     const cluster = losing(false)
     for (let i = 0; i < 5; i++) {
       cluster.timeout("n1")
@@ -176,7 +176,7 @@ describe("the leader of a server that needs a snapshot", () => {
     assert.lengthOf(cluster.records.filter(({ command }) => command._tag === "TakeSnapshot"), 1)
   })
 
-  it("accepts its answers: they confirm reads, and keep the leader in office (rule V9)", () => {
+  it("counts that server's answers, which confirm reads and keep the leader in office (rule V9)", () => {
     const cluster = losing(true)
     cluster.isolate("n2")
     const read = cluster.read("n1")
@@ -185,7 +185,7 @@ describe("the leader of a server that needs a snapshot", () => {
     assert.deepEqual(cluster.replies.get(read), { _tag: "Served", index: 5 })
   })
 
-  it("sends it entries meanwhile, and counts its acknowledgements: there may be no other majority", () => {
+  it("keeps sending entries to that server and counts its acknowledgements, because a majority may need it", () => {
     const cluster = losing(true)
     cluster.timeout("n1")
     cluster.settle((packet) => !isSnapshot(packet))
@@ -198,7 +198,7 @@ describe("the leader of a server that needs a snapshot", () => {
     recovered(cluster)
   })
 
-  it("commits entries with its help, and so can take a snapshot for it, if the third server never comes back", () => {
+  it("commits entries with that server's help, and so can take a snapshot for it, if the third server never returns", () => {
     const cluster = losing(true)
     cluster.crash("n1")
     // The snapshot of n2 ends before the log of n3 begins. n2 must commit entries to take a later

@@ -43,7 +43,7 @@ const matchIn = (outcome: Outcome): ReadonlyArray<number> =>
   )
 
 describe("§7, Figure 13: a snapshot that the follower needs", () => {
-  it("keeps the entries after it if the log holds its last entry", () => {
+  it("keeps the later entries if the log holds the snapshot's last entry", () => {
     const outcome = stepped(follower, installs(at(2, 4)), 1000)
     assert.deepEqual(termsIn(outcome.state), [1, 1, 2, 2, 2])
     assert.deepEqual(writeOf(outcome), {
@@ -53,7 +53,7 @@ describe("§7, Figure 13: a snapshot that the follower needs", () => {
     })
   })
 
-  it("otherwise replaces the whole log, including entries of another term after its end", () => {
+  it("replaces a log that lacks its last entry, including later entries of another term", () => {
     for (const last of [at(2, 9), at(3, 4), at(3, 5)]) {
       const outcome = stepped(follower, installs(last), 1000)
       assert.deepEqual(outcome.state.log, Log.empty(last))
@@ -61,7 +61,7 @@ describe("§7, Figure 13: a snapshot that the follower needs", () => {
     }
   })
 
-  it("has its last entry committed, its configuration in force (rule M2), and becomes the latest", () => {
+  it("commits its last entry, puts its configuration in force (rule M2), and becomes the latest snapshot", () => {
     for (const last of [at(2, 4), at(2, 9)]) {
       const { state } = stepped(follower, installs(last), 1000)
       assert.strictEqual(state.commitIndex, last.index)
@@ -113,7 +113,7 @@ describe("§7, Figure 13: a snapshot that the follower needs", () => {
     assert.deepEqual([state.log, state.commitIndex], [Log.empty(at(5, 20)), 20])
   })
 
-  it("makes no other snapshot due for its entries, and outdates the server's own one in progress", () => {
+  it("triggers no local snapshot for its entries, and supersedes a local one in progress", () => {
     const settings = { snapshotEntries: 3, logTailEntriesMax: 0 }
     const before = stepped(
       node({ terms: [1, 1, 2, 2, 2], term: 5, settings }),
@@ -153,12 +153,12 @@ describe("§7, Figure 13: a snapshot that the follower does not need", () => {
     assert.strictEqual(state, follower)
   })
 
-  it("is discarded if no election can have reached its term", () => {
+  it("is discarded if its term is implausibly high", () => {
     const { commands, state } = stepped(follower, installs(at(2, 9), 2 ** 47), 1000)
     assert.deepEqual([commands, state === follower], [[{ _tag: "DiscardSnapshot", last: at(2, 9) }], true])
   })
 
-  it("the first one of a new cluster is not discarded: this server may prepare one with the same name", () => {
+  it("is kept if it is a new cluster's first snapshot, because this server may be writing one with the same name", () => {
     const numbering = { firstTerm: 4, clockTermMin: 4, indicesPerTerm: 100 }
     const { log, ...others } = node({ term: 5 })
     const blank: NodeState = { ...others, numbering, log: Log.append(log, [{ term: 4, index: 1, payload: noop }]) }
@@ -168,7 +168,7 @@ describe("§7, Figure 13: a snapshot that the follower does not need", () => {
     ])
   })
 
-  it("a copy of one that is still being installed is not discarded: the write needs it", () => {
+  it("is kept if it duplicates one that is being installed, because that write needs the file", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], settings: { logTailEntriesMax: 0 } })
     cluster.elect("n1")
     cluster.isolate("n3")
@@ -190,7 +190,7 @@ describe("§7, Figure 13: a snapshot that the follower does not need", () => {
 })
 
 describe("Figure 2, Rules for Servers: the term of a snapshot", () => {
-  it("a newer one is adopted and written with the snapshot, and its sender is the leader", () => {
+  it("a follower adopts a newer term, writes it with the snapshot, and follows the sender", () => {
     const outcome = stepped(follower, installs(at(2, 9), 7, "n3"), 1000)
     assert.deepEqual(outcome.state.role, { _tag: "Follower", leaderId: "n3" })
     assert.deepEqual([outcome.state.term, outcome.state.votedFor], [7, undefined])
@@ -219,7 +219,7 @@ describe("Figure 2, Rules for Servers: the term of a snapshot", () => {
     assert.throws(() => cluster.step("n1", piece), BrokenPromise, "Election Safety")
   })
 
-  it("a leader steps down for one of a later term", () => {
+  it("a leader steps down for a snapshot of a later term", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
     cluster.elect("n1")
     cluster.step("n1", { _tag: "SnapshotPieceReceived", from: "n2", term: 3 })
@@ -227,7 +227,7 @@ describe("Figure 2, Rules for Servers: the term of a snapshot", () => {
     assert.strictEqual(cluster.state("n1").term, 3)
   })
 
-  it("rule V10: pieces from the current leader delay the election; pieces from an older one, and the end of the snapshot, do not", () => {
+  it("rule V10: chunks from the current leader reset the election timer; an older leader's chunks and the snapshot's end do not", () => {
     const resets = (event: Event) => stepped(follower, event, 1100).state.deadlineMs !== follower.deadlineMs
     assert.isTrue(resets({ _tag: "SnapshotPieceReceived", from: "n2", term: 5 }))
     assert.isTrue(resets({ _tag: "SnapshotPieceReceived", from: "n3", term: 6 }))

@@ -47,12 +47,12 @@ const bytesOf = (count: number): number =>
 describe("a snapshot", () => {
   const settings = { snapshotEntries: 10, logTailEntriesMax: 0 }
 
-  it("is put off for the size of the last one, but not beyond half of logEntriesMax", () => {
+  it("is postponed if the last one was large, but not beyond half of logEntriesMax", () => {
     const limited = { ...settings, logEntriesMax: 200 }
     assert.deepEqual([10, 99, 100].map((count) => isDue(count, 2 ** 40, limited)), [false, false, true])
   })
 
-  it("is not put off beyond half of logBytesMax either, which counts memory", () => {
+  it("is not postponed beyond half of logBytesMax, which counts memory", () => {
     const limited = { ...settings, logBytesMax: 2 * bytesOf(20_000) }
     assert.deepEqual([10, 19_999, 20_000].map((count) => isDue(count, 2 ** 40, limited)), [false, false, true])
   })
@@ -77,7 +77,7 @@ describe("a leader whose log is full", () => {
     assert.isAtMost(lengthOf(cluster, "n1"), 10)
   })
 
-  it("does the same when it has reached logBytesMax", () => {
+  it("refuses them too when it has reached logBytesMax", () => {
     const logBytesMax = 20_000
     const cluster = leading(3, { logBytesMax, snapshotBytes: 10_000 })
     const taken = fill(cluster)

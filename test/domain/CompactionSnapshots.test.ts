@@ -62,8 +62,8 @@ const equal = (cluster: PureCluster): void => {
   }
 }
 
-describe("§7: the leader sends a snapshot to a follower that needs compacted entries", () => {
-  it("the latest one, once, as soon as the follower says where its log ends", () => {
+describe("§7: a leader whose follower needs compacted entries", () => {
+  it("sends its latest snapshot once, as soon as the follower says where its log ends", () => {
     const cluster = lagging()
     const { message } = sending(cluster)
     assert.deepEqual(message._tag === "InstallSnapshot" ? message.snapshot.last : undefined, { term: 1, index: 4 })
@@ -76,7 +76,7 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
     assert.strictEqual(countOf(cluster, "SendSnapshot"), 1)
   })
 
-  it("and no entries meanwhile, only heartbeats: they confirm reads, and keep the leader in office (rule V9)", () => {
+  it("sends only heartbeats during the transfer, which confirm reads and keep it in office (rule V9)", () => {
     const cluster = lagging()
     sending(cluster)
     cluster.isolate("n2")
@@ -92,7 +92,7 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
     assert.strictEqual(entries, 0)
   })
 
-  it("then it replicates again, and the follower's copy counts towards a commit", () => {
+  it("replicates again after the snapshot, and counts the follower's copy towards a commit", () => {
     const cluster = lagging()
     cluster.hand(sending(cluster))
     cluster.isolate("n2")
@@ -105,7 +105,7 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
     equal(cluster)
   })
 
-  it("also if the follower's log has diverged, which loses its own entries", () => {
+  it("sends the snapshot also if the follower's log has diverged, which drops the follower's own entries", () => {
     const cluster = leading()
     cluster.isolate("n1")
     cluster.propose("n1", "x", "y", "z", "lost", "lost")
@@ -123,7 +123,7 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
     assert.deepEqual(cluster.ids.map((id) => cluster.state(id).commitIndex), [4, 4, 4])
   })
 
-  it("but not if only the follower's answers were lost: it may hold the entry before the log's start", () => {
+  it("sends no snapshot if only answers were lost, because the follower may hold the entry before the log's start", () => {
     const cluster = leading()
     cluster.propose("n1", "a", "b", "c")
     cluster.settle(({ from }) => from !== "n3")
@@ -141,7 +141,7 @@ describe("§7: the leader sends a snapshot to a follower that needs compacted en
   })
 })
 
-describe("§7: a follower whose log begins after the prev of its leader's message", () => {
+describe("§7: a follower that has compacted the entry which an AppendEntries names as the previous one", () => {
   const heartbeat = (entries: ReadonlyArray<Entry> = []): Event =>
     received("n2", { _tag: "AppendEntries", term: 2, prev: { term: 1, index: 3 }, entries, leaderCommit: 9, round: 7 })
 
@@ -235,7 +235,7 @@ describe("rule L7: a follower continues after a snapshot", () => {
     equal(cluster)
   })
 
-  it("compaction is held back, once, for a follower that is receiving the previous one", () => {
+  it("compaction is postponed once for a follower that is receiving the previous snapshot", () => {
     const cluster = lagging()
     const sent = sending(cluster)
     cluster.takeSnapshot("n1")
@@ -267,7 +267,7 @@ describe("rule L7: a follower continues after a snapshot", () => {
     return { cluster, sent }
   }
 
-  it("a snapshot is too old by the time it is installed: the next one follows", () => {
+  it("if a snapshot is outdated when it is installed, the leader sends the next one", () => {
     const { cluster, sent } = overtaken()
     cluster.hand(sent)
     cluster.settle((packet) => !isSnapshot(packet))
@@ -279,7 +279,7 @@ describe("rule L7: a follower continues after a snapshot", () => {
     equal(cluster)
   })
 
-  it("a snapshot is too old, and its acknowledgement lost: a heartbeat detects it, and the next one follows", () => {
+  it("if an outdated snapshot's acknowledgement is lost, a heartbeat detects that, and the leader sends the next one", () => {
     const { cluster, sent } = overtaken()
     cluster.hand(sent)
     cluster.drop()

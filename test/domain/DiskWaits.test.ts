@@ -36,7 +36,7 @@ const stalled = (cluster: PureCluster): ReadonlyArray<string> =>
 const delays = (cluster: PureCluster): boolean => DiskWaits.delaysCommits(cluster.leaderState("n1"))
 
 describe("a server that answers heartbeats but stores nothing", () => {
-  it.each(["n1", "n2"])("stops counting after an entry has waited 2 s, until it has stored it: %s", (id) => {
+  it.each(["n1", "n2"])("counts as stalled once an entry has waited 2 s, until it has stored that entry: %s", (id) => {
     const cluster = led()
     cluster.run(3000)
     assert.deepEqual(stalled(hang(cluster, [id], 1999)), [])
@@ -47,7 +47,7 @@ describe("a server that answers heartbeats but stores nothing", () => {
     assert.deepEqual(stalled(hang(cluster, [id], 1)), [])
   })
 
-  it("does not count again after only a part of its backlog", () => {
+  it("stays stalled after it has stored only a part of its backlog", () => {
     const cluster = hang(hang(led(), ["n2"], 2000), [], 10)
     cluster.flush("n2", 1)
     cluster.settle()
@@ -55,7 +55,7 @@ describe("a server that answers heartbeats but stores nothing", () => {
     assert.deepEqual(stalled(cluster), ["n2"])
   })
 
-  it("is no successor", () => {
+  it("cannot take over the leadership", () => {
     const cluster = hang(led(), ["n2"], 2000)
     assert.deepEqual(cluster.ids.filter((id) => Transfer.isPossible(cluster.state("n1"), id, cluster.nowMs)), ["n3"])
   })
@@ -76,7 +76,7 @@ it("the faster of two servers with the whole log becomes the successor", () => {
 })
 
 describe("a leader's disk", () => {
-  it("delays commits once it has been slow for 2 s", () => {
+  it("is blamed for delaying commits once it has been slow for 2 s", () => {
     const cluster = write(led(), ["n1"], 20, 99)
     assert.isFalse(delays(cluster))
     assert.isTrue(delays(write(cluster, ["n1"], 20)))
@@ -98,7 +98,7 @@ describe("a leader's disk", () => {
     for (let i = 0; i < 10; i++) assert.isFalse(delays(write(write(cluster, [], 1), ["n1"], 300)))
   })
 
-  it("gets 20 s during a snapshot", () => {
+  it("may be slow for 20 s during a snapshot before it is blamed", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], settings: { snapshotEntries: 2 } })
     cluster.elect("n1")
     cluster.stillWriting.add("n1")

@@ -52,7 +52,7 @@ describe("§5.2: leader election", () => {
     assert.strictEqual(cluster.state("n1").commitIndex, 1)
   })
 
-  it("pre-vote raises no term: one election, one term", () => {
+  it("a pre-vote raises no term, so one election takes one term", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
     cluster.timeout("n1")
     assert.deepEqual([cluster.state("n1").term, cluster.state("n1").role._tag], [0, "PreCandidate"])
@@ -94,7 +94,7 @@ describe("§5.2: leader election", () => {
     assert.deepEqual(cluster.leaders(), ["n2"])
   })
 
-  it("a message of an older term teaches its sender the newer one", () => {
+  it("the sender of a message with an older term is told the newer term", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
     cluster.elect("n1")
     cluster.isolate("n1")
@@ -131,15 +131,19 @@ const storm = (seed: number): PureCluster => {
 const stormSettings = (seed: number) => seed % 2 === 0 ? {} : { preVote: false, leaderStickiness: false }
 
 describe("Figure 3: Election Safety", () => {
-  it("200 storms of delayed, lost and cut messages: never two leaders of a term, and exactly one once the faults end", {
-    tags: "slow"
-  }, () => {
-    let leaders = 0
-    for (let seed = 0; seed < 200; seed++) {
-      const cluster = storm(seed)
-      cluster.converge()
-      leaders += cluster.figure3.leaders.size
+  it(
+    "200 runs with delayed and lost messages and partitions: never two leaders in a term, and exactly one once the faults end",
+    {
+      tags: "slow"
+    },
+    () => {
+      let leaders = 0
+      for (let seed = 0; seed < 200; seed++) {
+        const cluster = storm(seed)
+        cluster.converge()
+        leaders += cluster.figure3.leaders.size
+      }
+      assert.isAbove(leaders, 900)
     }
-    assert.isAbove(leaders, 900)
-  })
+  )
 })

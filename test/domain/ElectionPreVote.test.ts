@@ -19,7 +19,7 @@ const heartbeat = (from: string, term: number, prev: EntryId = origin): Event =>
 const three = () => new PureCluster({ voters: ["n1", "n2", "n3"] })
 
 describe("rule V5, thesis §9.6: a pre-vote changes nothing at the voter", () => {
-  it("granted or denied, the very same state remains and nothing is written", () => {
+  it("the voter's state stays the same and nothing is written, whether it grants or denies", () => {
     const voter = node({ term: 3, terms: [2, 3] })
     for (const request of [asksPreVote("n2", 4, { term: 3, index: 2 }), asksPreVote("n2", 9), asksPreVote("n2", 1)]) {
       const { commands, state } = stepped(voter, request, 1000)
@@ -139,7 +139,7 @@ describe("rule V8: pre-vote, check-quorum and stickiness together", () => {
     assert.strictEqual(cluster.state("n1"), before)
   })
 
-  it("a server that restarts stays loyal for one election timeout", () => {
+  it("a restarted server votes for no other server during one election timeout", () => {
     const restarted = node({ term: 4, nowMs: 1000 })
     const vote = received("n3", { _tag: "RequestVote", term: 5, last: origin, isTransfer: false })
     const min = restarted.settings.electionTimeoutMsMin
@@ -231,27 +231,27 @@ describe("rule V9, thesis §6.2: check-quorum", () => {
   })
 })
 
-describe("rule V10, §5.2: what resets the election timer", () => {
+describe("rule V10, §5.2: the election timer", () => {
   const follower = stepped(node({ terms: [1, 2] }), heartbeat("n2", 2, { term: 2, index: 2 }), 1000).state
   const resets = (event: Event, nowMs = 1200) =>
     stepped(follower, event, nowMs).state.deadlineMs !== follower.deadlineMs
   const vote = (term: number, last: EntryId): Event =>
     received("n3", { _tag: "RequestVote", term, last, isTransfer: false })
 
-  it("entries or a heartbeat of the current leader do", () => {
+  it("entries or a heartbeat from the current leader reset it", () => {
     assert.isTrue(resets(heartbeat("n2", 2)))
     assert.isTrue(resets(heartbeat("n2", 2, { term: 9, index: 9 })), "rejected, but from the leader")
     assert.isTrue(resets(heartbeat("n3", 3)))
   })
 
-  it("granting a vote does, denying one does not", () => {
+  it("granting a vote resets it, and denying one does not", () => {
     assert.isTrue(resets(vote(3, { term: 2, index: 2 })))
     assert.isFalse(resets(vote(3, { term: 1, index: 9 })), "not up to date")
     assert.isFalse(resets(vote(2, { term: 2, index: 2 })), "the term has a leader")
     assert.isFalse(resets(vote(1, { term: 2, index: 2 })), "an old term")
   })
 
-  it("neither a pre-vote nor an old leader nor a higher term by itself does", () => {
+  it("a pre-vote, an old leader's message or a higher term alone does not reset it", () => {
     assert.isFalse(resets(asksPreVote("n3", 3, { term: 2, index: 2 })))
     assert.isFalse(resets(heartbeat("n3", 1)))
     assert.isFalse(resets(received("n3", { _tag: "RequestVoteResponse", term: 8, voteGranted: false })))
@@ -264,7 +264,7 @@ describe("rule V10, §5.2: what resets the election timer", () => {
     assert.strictEqual(stepped(voted, vote(1, origin), 1100).state.deadlineMs, voted.deadlineMs)
   })
 
-  it("starting an election does, with a new random timeout", () => {
+  it("starting an election resets it, with a new random timeout", () => {
     const asking = stepped(node(), ticked, 1000).state
     assert.isAtLeast(asking.deadlineMs, 1000 + asking.settings.electionTimeoutMsMin)
     const again = stepped(asking, ticked, asking.deadlineMs).state

@@ -114,7 +114,7 @@ describe("rule V2, §5.2: the vote is cleared only when the term grows", () => {
     assert.deepEqual([lost.role._tag, lost.term, lost.votedFor], ["Follower", 1, "n1"])
   })
 
-  it("a voter grants one candidate a term, and another one in a later term", () => {
+  it("a voter grants its vote to one candidate per term, and to another one in a later term", () => {
     const voted = stepped(node(), asks("n2", 1), 1000).state
     assert.strictEqual(grantOf(stepped(voted, asks("n3", 1), 1000), "n3"), false)
     assert.strictEqual(grantOf(stepped(voted, asks("n3", 2), 1000), "n3"), true)
@@ -149,7 +149,7 @@ describe("rule V3, §5.4.1: logs are compared by last term, then by last index",
     })
   }
 
-  it("a denied request still teaches the voter its term", () => {
+  it("a voter adopts the term of a request that it denies", () => {
     const { state } = stepped(node(mine), asks("n2", 5), 1000)
     assert.deepEqual([state.term, state.votedFor], [5, undefined])
   })
@@ -203,12 +203,12 @@ describe("rule V7, §5.2: a tally counts distinct voters, of this term and this 
   const five = { configuration: Configuration.make({ voters: ["n1", "n2", "n3", "n4", "n5"], learners: ["n6"] }) }
   const roleAfter = (before: NodeState, events: ReadonlyArray<Event>) => after(before, events, 1000).state.role._tag
 
-  it("three votes of five win, and no two", () => {
+  it("three votes of five win, and two do not", () => {
     assert.strictEqual(roleAfter(candidate(five), [votes("n1", 1), votes("n2", 1)]), "Candidate")
     assert.strictEqual(roleAfter(candidate(five), [votes("n1", 1), votes("n2", 1), votes("n3", 1)]), "Leader")
   })
 
-  it("the same vote twice is one vote", () => {
+  it("a repeated vote counts once", () => {
     assert.strictEqual(roleAfter(candidate(five), [votes("n1", 1), votes("n2", 1), votes("n2", 1)]), "Candidate")
   })
 
@@ -258,7 +258,7 @@ describe("rule V7, §5.2: a tally counts distinct voters, of this term and this 
 describe("rule V11, §5.4.1: a vote is decided on one immutable state", () => {
   const last: EntryId = { term: 1, index: 1 }
 
-  it("a request is judged by the log of the state it meets, not by entries that came later", () => {
+  it("a request is judged by the log at its arrival, and not by entries that arrive later", () => {
     const before = node({ terms: [1] })
     const longer = stepped(before, append("n3", 2, last, [2]), 1000).state
     assert.strictEqual(grantOf(stepped(longer, asks("n2", 3, last), 2000), "n2"), false)

@@ -9,7 +9,7 @@ import * as TestCluster from "../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster
 
-it.effect("a machine's own entry is refused one byte above the limit, and its neighbours are applied", () =>
+it.effect("an entry that a machine appends is refused one byte above the size limit, and the entries around it are applied", () =>
   Effect.gen(function*() {
     const nodes: Array<NodeAccess> = []
     const applied: Array<number> = []

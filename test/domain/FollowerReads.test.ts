@@ -37,7 +37,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     ])
   })
 
-  it("on the leader is a read like any other", () => {
+  it("is an ordinary read if that server is the leader after all", () => {
     const cluster = leading()
     const read = cluster.read("n1", "Leader")
     assert.deepEqual(questions(cluster), [])
@@ -45,14 +45,14 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.deepEqual(cluster.replies.get(read), served(1))
   })
 
-  it("on a learner is served too", () => {
+  it("is also served by a learner", () => {
     const cluster = leading(["n1", "n2", "n3"], ["n4"])
     const read = cluster.read("n4", "Leader")
     cluster.settle()
     assert.deepEqual(cluster.replies.get(read), served(1))
   })
 
-  it("on a new server that knows no member yet is served once it has the state", () => {
+  it("is served by a new server that knows no member yet, once it has the state", () => {
     const cluster = leading()
     cluster.add("n4")
     assert.strictEqual(ask(cluster, add("n4", "Learner")), "waits")
@@ -64,7 +64,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.deepEqual(cluster.replies.get(read), served(3))
   })
 
-  it("waits for the next question if it arrives while one is under way; one question serves all waiting reads", () => {
+  it("waits for the next ReadIndex request if one is in flight, and shares it with all waiting reads", () => {
     const cluster = leading()
     const first = cluster.read("n3", "Leader")
     const others = Array.from({ length: 20 }, () => cluster.read("n3", "Leader"))
@@ -81,7 +81,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.deepEqual([cluster.state("n3").askedReads.asked, cluster.state("n3").askedReads.waiting], [[], []])
   })
 
-  it("is asked for again by the third heartbeat if its question or answer was lost", () => {
+  it("repeats its ReadIndex request by the third heartbeat if the request or its answer was lost", () => {
     for (const lost of [isQuestion, isAnswer]) {
       const cluster = leading()
       const reads = [cluster.read("n3", "Leader"), cluster.read("n3", "Leader")]
@@ -92,7 +92,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     }
   })
 
-  it("is not asked again while an answer may still come", () => {
+  it("does not repeat its ReadIndex request while an answer may still come", () => {
     const cluster = leading()
     cluster.read("n3", "Leader")
     const { heartbeatIntervalMs } = cluster.settings
@@ -102,7 +102,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.lengthOf(questions(cluster), 2)
   })
 
-  it("is refused if the leader is heard but never answers, after two election timeouts; the next read starts a new question", () => {
+  it("is refused after two election timeouts if the leader sends heartbeats but no answer; the next read asks anew", () => {
     const cluster = leading()
     const { electionTimeoutMsMax, heartbeatIntervalMs } = cluster.settings
     const lose = (packet: Packet): boolean => !isQuestion(packet)
@@ -144,7 +144,7 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.deepEqual(cluster.replies.get(reads[1] ?? 0), refused(undefined))
   })
 
-  it("is refused once another server leads, or the term changes, or the leader is given up: each read once", () => {
+  it("is refused exactly once when the leader or the term changes, or the leader times out", () => {
     const changes: Readonly<Record<string, (cluster: PureCluster) => void>> = {
       "another server leads": (cluster) => {
         cluster.elect("n2")
@@ -206,11 +206,11 @@ const answer = (ask: number, readIndex: number | undefined, from = "n1", term = 
 const servedBy = ({ commands }: Outcome): ReadonlyArray<number> =>
   commands.flatMap((command) => command._tag === "ServeRead" ? command.requestIds : [])
 
-describe("rule R2: an answer to a question", () => {
+describe("rule R2: the answer to a ReadIndex request", () => {
   const asked = stepped(following(), read(1), 1000).state
   const { ask } = asked.askedReads
 
-  it("confirms the reads that came before the question was sent, and no later ones", () => {
+  it("confirms the reads that arrived before the request was sent, and no later ones", () => {
     const later = stepped(asked, read(2), 1000).state
     const outcome = stepped(later, answer(ask, 5), 1000)
     assert.deepEqual(servedBy(outcome), [1])
@@ -223,7 +223,7 @@ describe("rule R2: an answer to a question", () => {
     assert.deepEqual(servedBy(stepped(outcome.state, answer(ask + 1, 6), 1000)), [2])
   })
 
-  it("also confirms the reads of earlier questions whose answers were lost", () => {
+  it("also confirms the reads of earlier requests whose answers were lost", () => {
     const heartbeat = received("n1", {
       _tag: "AppendEntries",
       term: 1,
@@ -239,7 +239,7 @@ describe("rule R2: an answer to a question", () => {
     assert.deepEqual(servedBy(stepped(again, answer(ask + 1, 5), 1100)), [1, 2, 3])
   })
 
-  it("confirms nothing if the question is from before a restart of this server", () => {
+  it("confirms nothing if the request is from before a restart of this server", () => {
     for (const other of [ask - 1, ask + 1, ask - 2 ** 30, ask + 2 ** 30]) {
       assert.deepEqual(servedBy(stepped(asked, answer(other, 5), 1000)), [])
     }
@@ -253,13 +253,13 @@ describe("rule R2: an answer to a question", () => {
     assert.deepEqual(servedBy(after(asked, [answer(ask, 5, "n2", 2), answer(ask, 5)], 1000)), [], "the term has passed")
   })
 
-  it("a server that restarts does not reuse the numbers of its questions", () => {
+  it("a restarted server does not reuse the numbers of its ReadIndex requests", () => {
     const asks = new Set(Array.from({ length: 500 }, (_, seed) => Math.floor(node({ seed }).askedReads.ask / 2 ** 20)))
     assert.strictEqual(asks.size, 500)
     for (const base of asks) assert.isTrue(Number.isSafeInteger((base + 1) * 2 ** 20))
   })
 
-  it("a late answer to a question from before a restart confirms no read, in a cluster", () => {
+  it("in a cluster, a late answer to a request from before a restart confirms no read", () => {
     for (const seed of [1, 2, 3, 4, 5, 6]) {
       const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], seed })
       cluster.elect("n1")
@@ -280,10 +280,10 @@ describe("rule R2: an answer to a question", () => {
   })
 })
 
-describe("the leader's side of a question", () => {
+describe("a leader that gets a ReadIndex request", () => {
   const question = (ask: number, term = 1): RequestReadIndex => ({ _tag: "RequestReadIndex", term, ask })
 
-  it("needs no round if the leader and the asker are a majority, and tells the commit index first", () => {
+  it("needs no heartbeat round if it and the sender are a majority, and sends the commit index first", () => {
     const cluster = leading()
     cluster.step("n1", received("n3", question(7)))
     assert.deepEqual(cluster.drop().map(isAnswer), [true])
@@ -294,7 +294,7 @@ describe("the leader's side of a question", () => {
     assert.deepEqual([cluster.replies.get(read), cluster.state("n3").commitIndex], [served(2), 2])
   })
 
-  it("rule R2: a learner's is answered by a round that was sent after it came, not by an earlier one", () => {
+  it("rule R2: answers a learner only after a heartbeat round that began after the request", () => {
     const cluster = leading(["n1", "n2"], ["n3"])
     cluster.timeout("n1")
     cluster.settle(({ message }) => message._tag === "AppendEntries")
@@ -310,7 +310,7 @@ describe("the leader's side of a question", () => {
     ])
   })
 
-  it("rule R2: one that came while a round was under way waits for the next", () => {
+  it("rule R2: waits for the next heartbeat round if one was in flight", () => {
     const cluster = leading(["n1", "n2"], ["n3"])
     cluster.read("n1")
     cluster.step("n1", received("n3", question(7)))
@@ -321,7 +321,7 @@ describe("the leader's side of a question", () => {
     assert.lengthOf(cluster.packets.filter(isAnswer), 1)
   })
 
-  it("one round serves the questions of all servers, and the leader's own reads", () => {
+  it("serves the requests of all servers, and its own reads, with one heartbeat round", () => {
     const cluster = leading(["n1", "n2", "n3", "n4", "n5"])
     const first = cluster.read("n1")
     const own = cluster.read("n1")
@@ -333,7 +333,7 @@ describe("the leader's side of a question", () => {
     for (const id of [first, own, ...others]) assert.deepEqual(cluster.replies.get(id), served(1))
   })
 
-  it("rule R1: before its own term's no-op is committed, it answers with the no-op's index", () => {
+  it("rule R1: answers with the index of its no-op while that is not committed", () => {
     const disk = { hardState: { term: 1, votedFor: undefined }, entries: entriesOf([1, 1, 1]) }
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], disks: { n1: disk, n2: disk, n3: disk } })
     cluster.nowMs += 1000
@@ -346,7 +346,7 @@ describe("the leader's side of a question", () => {
     assert.deepEqual(cluster.replies.get(id), served(4))
   })
 
-  it("a minority confirms no question, and a leader that steps down refuses all of them, also those without a round yet", () => {
+  it("confirms no request with a minority, and refuses all of them when it steps down", () => {
     const cluster = leading(["n1", "n2", "n3", "n4", "n5"])
     for (const id of ["n4", "n5"]) cluster.isolate(id)
     const reads = ["n2", "n3"].map((id) => cluster.read(id, "Leader"))
@@ -367,7 +367,7 @@ describe("the leader's side of a question", () => {
     for (const id of reads) assert.deepEqual(cluster.replies.get(id), refused(undefined))
   })
 
-  it("a server that does not lead says so, also to an older term, and a leader of a later term confirms no earlier question", () => {
+  it("says so if it no longer leads, and confirms no request of an earlier term", () => {
     const none = { _tag: "RequestReadIndexResponse", term: 1, ask: 7, readIndex: undefined } as const
     assert.deepEqual(answersTo(stepped(following(), received("n2", question(7)), 1000), "n2"), [none])
     assert.deepEqual(answersTo(stepped(following(), received("n2", question(7, 0)), 1000), "n2"), [none])

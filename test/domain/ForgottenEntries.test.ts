@@ -66,7 +66,7 @@ describe("rule L11: a follower that has forgotten entries", () => {
     assert.deepStrictEqual(refused, ["n2 2"])
   })
 
-  it("counts for no commit, by an earlier or a later answer", () => {
+  it("counts towards no commit, with neither an earlier nor a later answer", () => {
     const { handle, state } = lead()
     handle(matched(0, 5), endsAt(0, 2), tick, endsAt(1, 2), { _tag: "PeerLost", peer: "n2" })
     handle(matched(1, 5), matched(0, 5, "n1"), matched(1, 5, "n3"))
@@ -76,8 +76,8 @@ describe("rule L11: a follower that has forgotten entries", () => {
   })
 })
 
-describe("rule L11: an honest follower", () => {
-  it("is not refused for a delayed and repeated rejection, which costs one round", () => {
+describe("rule L11: a follower that has forgotten nothing", () => {
+  it("is not refused for a delayed and repeated rejection, which only costs one heartbeat round", () => {
     const { handle, refused, state } = lead()
     const late = endsAt(0, 2)
     handle(matched(0, 5), late, late, tick, late, tick, matched(1, 5), late, tick)

@@ -82,12 +82,12 @@ describe.each(Object.entries(joiners))("an empty server %s", (_, joiner) => {
   })
 })
 
-describe("a joiner", () => {
+describe("a joiner, which is an empty server that waits for its first snapshot,", () => {
   const joiner = node({ configuration: unknown })
   const told = () => [heartbeat(), answer(askOf(joiner), 10)]
   const request = { _tag: "NeedsSnapshot", prevIndex: 10 } as const
 
-  it("asks for the snapshot of the first answer, and confirms no round with that", () => {
+  it("asks for a snapshot at the index of the leader's first answer, and confirms no read with that message", () => {
     const outcome = after(joiner, [...told(), answer(askOf(joiner), 20), heartbeat()], 1000)
     assert.deepEqual(answersTo(outcome, "n2"), [{ _tag: "AppendEntriesResponse", term: 2, round: 0, result: request }])
   })
@@ -97,7 +97,7 @@ describe("a joiner", () => {
     assert.strictEqual(lastIndexAfter(joiner, [heartbeat(), answer(earlier, 10), snapshotAt(10)]), 0)
   })
 
-  it("does so even if both processes got the same seed", () => {
+  it("ignores an answer to an earlier process even if both have the same seed", () => {
     assert.notStrictEqual(askOf(node({ configuration: unknown, nowMs: 1 })), askOf(joiner))
   })
 
@@ -116,7 +116,7 @@ const change = (cluster: PureCluster, leader: string, ...changes: Parameters<Pur
 
 const wantedBy = (cluster: PureCluster, id: string) => Joining.wantedIndex(cluster.state(id))
 
-describe("a leader that a joiner asks", () => {
+describe("a leader that gets a joiner's request", () => {
   /** n4 has been added, and has heard nothing yet. */
   const withJoiner = (settings = {}) => {
     const cluster = leading(3, settings)
@@ -157,7 +157,7 @@ describe("a leader that a joiner asks", () => {
     assert.strictEqual(cluster.state("n1").log.lastIndex, lastIndex)
   })
 
-  it("appends nothing before the log of a recovered cluster has moved", () => {
+  it("appends nothing before the log of a recovered cluster has jumped to its new indices", () => {
     const cluster = withJoiner()
     const state = { ...cluster.state("n1"), movesTo: 1000, isTakingSnapshot: true }
     const ask = askOf(node({ configuration: unknown }))
@@ -225,7 +225,7 @@ describe("a leader that a joiner asks", () => {
     }
   })
 
-  it("brings in two first members of five that start late", () => {
+  it("catches up two of the five founding members that start late", () => {
     const cluster = leading(5)
     for (const id of ["n4", "n5"]) cluster.empty(id)
     assert.strictEqual(cluster.converge(), "n1")
@@ -240,7 +240,7 @@ describe("a leader that a joiner asks", () => {
   })
 })
 
-it("a candidate that holds the vote of a lost disk does not win after the voter has returned empty", () => {
+it("a candidate cannot win with a vote from before the voter lost its disk and returned empty", () => {
   const cluster = leading(5, { checkQuorum: false, leaderStickiness: false, preVote: false })
   cluster.timeout("n4")
   cluster.settle(({ from, to }) => [from, to].includes("n5"))
@@ -261,7 +261,7 @@ it("a candidate that holds the vote of a lost disk does not win after the voter 
 })
 
 describe("a removed server that returns empty", () => {
-  it("does not lead alone by the snapshot of the time when it was the only voter", () => {
+  it("does not elect itself from an old snapshot in which it was the only voter", () => {
     const cluster = leading(1)
     cluster.takeSnapshot("n1")
     const { snapshot } = cluster.disk("n1")
@@ -306,7 +306,7 @@ describe("a removed server that returns empty", () => {
     return cluster
   }
 
-  it("elects no candidate that has the old members", () => {
+  it("helps to elect no candidate that has an outdated configuration", () => {
     const cluster = besideAbsent("n2", "n1")
     cluster.run(3000)
     assert.deepEqual(cluster.leaders(), ["n1"])
@@ -321,7 +321,7 @@ describe("a removed server that returns empty", () => {
     assert.deepEqual([cluster.state("n1").commitIndex, cluster.state("n3").log.lastIndex], [commitIndex, 0])
   })
 
-  it("is not accused of forgetting the entries that its former self acknowledges late", () => {
+  it("is not refused for forgetting entries when a late acknowledgement from before its removal arrives", () => {
     const cluster = leading()
     const isHeld = ({ from }: Packet) => from === "n3"
     cluster.reconfigure("n1", remove("n3"))

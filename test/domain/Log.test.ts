@@ -81,14 +81,14 @@ const compacted = ({ log, oracle, prev }: View, below: (max: number) => number):
 }
 
 describe("Log", () => {
-  it("an empty log ends at its prev", () => {
+  it("an empty log ends at the entry before its start (prev)", () => {
     const log = Log.empty(origin)
     assert.deepEqual([Log.lastId(log), Log.termAt(log, 0), Log.termAt(log, 1)], [origin, 0, undefined])
     assert.isTrue(Log.matches(log, origin))
     assert.strictEqual(Log.append(log, []), log)
   })
 
-  it("a log after a snapshot knows its prev, and nothing before it", () => {
+  it("a log after a snapshot knows the entry before its start, and no earlier one", () => {
     const log = Log.append(Log.empty({ term: 3, index: 100 }), entriesOf([3, 3, 4], 101))
     assert.deepEqual([99, 100, 101, 103, 104].map((index) => Log.termAt(log, index)), [undefined, 3, 3, 4, undefined])
     assert.deepEqual([Log.entryAt(log, 100), Log.entryAt(log, 101)], [undefined, entry(3, 101)])

@@ -145,7 +145,7 @@ describe("a change that would lose the quorum is refused", () => {
 })
 
 describe("thesis §4.2.2, §4.2.3, rule M6: a server that is removed", () => {
-  it("is told that it was a member before, unlike when it was added", () => {
+  it("is announced its removal with wasMember set, unlike its addition", () => {
     const cluster = leading()
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4", "Learner"))
@@ -189,7 +189,7 @@ describe("thesis §4.2.2, §4.2.3, rule M6: a server that is removed", () => {
     assert.deepEqual([cluster.leaders(), cluster.state("n1").term], [["n1"], term])
   })
 
-  it("as the leader does not count itself, steps down when the change is committed, and the best voter takes over", () => {
+  it("does not count itself if it leads, steps down at the commit, and hands over to the most up-to-date voter", () => {
     const cluster = leading(3)
     cluster.holdDisk("n3")
     const request = cluster.reconfigure("n1", remove("n1"))
@@ -252,7 +252,7 @@ describe("paper §6, rule M4: joint consensus", () => {
     })
   }
 
-  it("a leader that finds it in its log leaves it once its own no-op is committed", () => {
+  it("a new leader that inherits a joint configuration leaves it once its own no-op is committed", () => {
     const cluster = leading(5)
     cluster.reconfigure("n1", remove("n4"), remove("n5"))
     cluster.settle(({ message }) => message._tag === "AppendEntries")

@@ -24,7 +24,7 @@ const isAmong = (ids: ReadonlyArray<NodeId>) => ({ from, to }: Packet): boolean 
   ids.includes(from) && ids.includes(to)
 
 describe("thesis §4.1: a change that its leader did not finish", () => {
-  it("is finished by the next one, which commits it with its own no-op, if a majority may have it", () => {
+  it("is finished by the next leader, which commits it with its own no-op, if a majority may have it", () => {
     const cluster = leading(5)
     cluster.reconfigure("n1", remove("n5"))
     cluster.settle(({ to }) => to === "n2" || to === "n3")
@@ -145,9 +145,9 @@ describe("thesis §4.2: servers that come and go", () => {
   })
 })
 
-describe("paper §6, rule M4: while two majorities decide", () => {
+describe("paper §6, rule M4: in a joint configuration", () => {
   for (const [which, heard] of [["old", ["n1", "n2", "n3"]], ["new", ["n1", "n4", "n5"]]] as const) {
-    it(`a leader that hears the ${which} majority alone gives up`, () => {
+    it(`a leader that hears only the ${which} majority steps down`, () => {
       const cluster = leadingWithLearners()
       cluster.reconfigure("n1", ...swap)
       cluster.settle(({ message }) => message._tag === "AppendEntries")
@@ -181,7 +181,7 @@ describe("paper §6, rule M4: while two majorities decide", () => {
     assert.deepEqual([votersOf(cluster, "n4"), configurationOf(cluster, "n4").outgoing], [["n1", "n4", "n5"], []])
   })
 
-  it("is not left before an entry of the next leader's own term is committed, though it is known to be committed itself", () => {
+  it("a new leader stays in it until an entry of its own term is committed, even if the joint entry is committed", () => {
     const cluster = leading(5)
     cluster.reconfigure("n1", remove("n4"), remove("n5"))
     cluster.settle(({ message }) => message._tag === "AppendEntries")
@@ -207,7 +207,7 @@ describe("paper §6, rule M4: while two majorities decide", () => {
     assert.deepEqual([votersOf(cluster, "n2"), configurationOf(cluster, "n2").outgoing], [["n1", "n2", "n3"], []])
   })
 
-  it("is left once a transfer that it waited for is given up", () => {
+  it("the leader leaves it once a pending leadership transfer is abandoned", () => {
     const cluster = leadingWithLearners()
     cluster.reconfigure("n1", ...swap)
     cluster.settle(({ message }) => message._tag === "AppendEntries")

@@ -88,7 +88,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.include(votersOf(cluster, "n2"), "n4")
   })
 
-  it("is not promoted if entries arrive faster than it takes them, and is reported after a hundred election timeouts, again and again", () => {
+  it("is not promoted if entries arrive faster than it stores them, and is reported repeatedly after 100 election timeouts", () => {
     const cluster = leading()
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4"))
@@ -165,7 +165,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.include(votersOf(cluster), "n4")
   })
 
-  it("is refused with the number of committed entries that it lacks", () => {
+  it("is refused promotion with the number of committed entries that it lacks", () => {
     const cluster = leading(3, { promotionLagEntriesMax: 1 })
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4", "Learner"))
@@ -221,7 +221,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.include(votersOf(cluster), "n4", "it is promoted once it answers sooner")
   })
 
-  it("is not promoted by an earlier round after it has stopped, automatically or manually", () => {
+  it("is not promoted, automatically or manually, if it has stopped since it caught up", () => {
     const cluster = leading()
     for (const id of ["n4", "n5"]) cluster.add(id)
     cluster.reconfigure("n1", add("n4"))
@@ -256,7 +256,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.strictEqual(ask(cluster, promote("n4")), "waits")
   })
 
-  it("can be promoted by a new leader as soon as its first round is over, and is refused until then", () => {
+  it("can be promoted by a new leader only after its first catch-up round", () => {
     const cluster = leading()
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4", "Learner"))
@@ -297,7 +297,7 @@ describe("thesis §4.2.1, rule M5: a new server", () => {
     assert.strictEqual(ask(cluster, promote("n4")), "waits")
   })
 
-  it("is not promoted when so many are silent that the larger majority would be missing", () => {
+  it("is not promoted while too many voters are silent for the larger majority", () => {
     // With check-quorum the leader would step down first.
     const cluster = leading(3, { checkQuorum: false })
     cluster.add("n4")

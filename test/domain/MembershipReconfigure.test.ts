@@ -91,7 +91,7 @@ describe("a leader that is being removed", () => {
     return cluster.replies.get(request)
   }
 
-  it("takes nothing more once the configuration without it is written: it would not learn the outcome", () => {
+  it("accepts no request once the configuration without it is written, because it would not learn the outcome", () => {
     const cluster = leading()
     const [before = 0] = cluster.propose("n1", "before")
     cluster.reconfigure("n1", remove("n1"))
@@ -162,7 +162,7 @@ describe("an invalid configuration", () => {
     })
   }
 
-  it("is refused if it takes too many bytes, also if only both configurations together do", () => {
+  it("is refused if it is too large, even if only the joint configuration is", () => {
     const cluster = leading(3, { membersMax: 1000 })
     const asked = (...changes: ReadonlyArray<Configuration.Change>) => {
       const request = cluster.reconfigure("n1", ...changes)

@@ -100,7 +100,7 @@ describe("batches", () => {
   })
 })
 
-describe("the window in flight", () => {
+describe("the window of unacknowledged messages to a follower", () => {
   it("holds at most inflightMessagesMax, and an answer releases the next one", () => {
     const cluster = leading({ inflightMessagesMax: 3, appendEntriesMax: 1 })
     cluster.propose("n1", ...values(10))

@@ -57,7 +57,7 @@ describe("rule R1, §8: a read waits for an entry of the leader's own term to co
   })
 })
 
-describe("rule R2, thesis §6.4: an answer confirms only reads that came before its round was sent", () => {
+describe("rule R2, thesis §6.4: an answer confirms only reads that arrived before its heartbeat round was sent", () => {
   it("an answer to an earlier heartbeat does not confirm a read", () => {
     const cluster = leading()
     cluster.timeout("n1")
@@ -87,7 +87,7 @@ describe("rule R2, thesis §6.4: an answer confirms only reads that came before 
     assert.deepEqual(cluster.replies.get(second), served(1))
   })
 
-  it("an answer whose round was never sent confirms no more than the latest one", () => {
+  it("an answer that names a future round counts only for the latest round", () => {
     const cluster = leading()
     cluster.step(
       "n1",
@@ -220,7 +220,7 @@ describe("thesis §6.4: ReadIndex", () => {
 })
 
 describe("rule R2: what an answer confirms", () => {
-  it("an answer to a leader of an older term echoes none of its rounds, which a later leader may have sent under the same number", () => {
+  it("an answer to a leader of an older term names no round, because a later leader may reuse that number", () => {
     const late = {
       _tag: "AppendEntries",
       term: 1,

@@ -4,7 +4,7 @@ import { initial } from "../../src/domain/Progress.ts"
 import { answersTo, received, stepped } from "./Given.ts"
 import { PureCluster } from "./PureCluster.ts"
 
-it("rule L11: the question of a follower that has forgotten entries needs a round", () => {
+it("rule L11: a ReadIndex request from a follower that has forgotten entries needs a heartbeat round", () => {
   const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
   cluster.elect("n1")
   cluster.run(60)

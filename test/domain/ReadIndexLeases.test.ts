@@ -91,7 +91,7 @@ describe("rule R3: the lease", () => {
     }
   })
 
-  it("needs a majority of voters: neither a minority nor learners give one", () => {
+  it("needs a majority of voters, so a minority or learners cannot grant it", () => {
     const cluster = leading(["n1", "n2", "n3", "n4", "n5"], ["n6", "n7"])
     const before = untilMs(cluster)
     const sentMs = beat(cluster)
@@ -154,7 +154,7 @@ describe("rule R3: the lease", () => {
     assert.isTrue(isLeased(cluster, sentMs + leaseMs - 1))
   })
 
-  it("is void after a step-down: a new leadership starts without one, however soon", () => {
+  it("ends when the leader steps down, even if it is elected again at once", () => {
     const cluster = leading()
     assert.isTrue(isLeased(cluster, cluster.nowMs))
     cluster.step("n1", received("n2", { _tag: "RequestVoteResponse", term: 9, voteGranted: false }))
@@ -215,7 +215,7 @@ describe("rule R3: the promise that the lease relies on", () => {
     assert.isAtLeast(promised.deadlineMs, 1150, "nor for itself")
   })
 
-  it("not even if it has learned of the later term from another server", () => {
+  it("the promise holds even if the server has learned of a later term from another server", () => {
     const promised = stepped(node({ id: "n2", term: 1, settings: leaseReads }), heartbeat(), 1000).state
     const denial = received("n3", { _tag: "RequestPreVoteResponse", term: 2, voteGranted: false })
     const taught = stepped(promised, denial, 1010).state
@@ -226,7 +226,7 @@ describe("rule R3: the promise that the lease relies on", () => {
     ])
   })
 
-  it("nor after a restart, whatever was durable of the term by then", () => {
+  it("the promise holds after a restart, even if the term was not yet durable", () => {
     for (const term of [0, 1, 4]) {
       const restarted = node({ id: "n2", term, nowMs: 1010, settings: leaseReads })
       assert.deepEqual([1010, 1159, 1160].map((nowMs) => votesAt(restarted, asks(term + 1), nowMs)), [
@@ -237,14 +237,14 @@ describe("rule R3: the promise that the lease relies on", () => {
     }
   })
 
-  it("pieces of a snapshot renew the promise", () => {
+  it("chunks of a snapshot renew the promise", () => {
     const promised = stepped(node({ id: "n2", term: 1, settings: leaseReads }), heartbeat(), 1000).state
     const piece: Event = { _tag: "SnapshotPieceReceived", from: "n1", term: 1 }
     const again = after(promised, [piece], 1100).state
     assert.deepEqual([1150, 1249, 1250].map((nowMs) => votesAt(again, asks(2), nowMs)), [false, false, true])
   })
 
-  it("no other server leads while a lease lasts: no read is stale in election storms with leases (100 seeds)", () => {
+  it("no other server leads while a lease lasts, so no read is stale during repeated elections (100 seeds)", () => {
     let leased = 0
     for (let seed = 0; seed < 100; seed++) {
       const cluster = new PureCluster({ voters: ["n1", "n2", "n3"], settings: leaseReads, seed })

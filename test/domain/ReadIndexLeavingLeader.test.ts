@@ -57,7 +57,7 @@ describe("while a leader", () => {
     for (const id of ["n2", "n3", "n4", "n5"]) assert.strictEqual(served(cluster, id, "Leader"), "Served", id)
   })
 
-  it("hands over and its successor does not stand, all servers serve reads", () => {
+  it("hands over to a successor that starts no election, all servers serve reads", () => {
     const cluster = leadingWithLearners({ leaseReads: true })
     cluster.transfer("n1", "n2")
     cluster.drop(({ message }) => message._tag === "TimeoutNow")

@@ -24,14 +24,14 @@ const asked = (cluster: PureCluster) => {
   return targets
 }
 
-describe("a round of reads", () => {
+describe("the heartbeat round that confirms reads", () => {
   it.each([[["n3"]], [["n2", "n5"]]])("asks only the majority that was fastest before: %j", (fast) => {
     const cluster = afterRead(fast)
     assert.deepStrictEqual([asked(cluster), asked(cluster)], [fast, fast])
     assert.strictEqual(nextDeadlineMs(cluster.state("n1")), cluster.state("n1").deadlineMs)
   })
 
-  it("asks the others after a 25th of a heartbeat", () => {
+  it("asks the other followers if no answer comes within 1/25 of the heartbeat interval", () => {
     const cluster = afterRead(["n3"])
     cluster.silence("n3")
     const read = cluster.read("n1")
@@ -41,17 +41,17 @@ describe("a round of reads", () => {
     assert.strictEqual(cluster.replies.get(read)?._tag, "Served")
   })
 
-  it.each([0, 2])("asks all if the previous one took %d ms", (tookMs) => {
+  it.each([0, 2])("asks all followers if the previous round took %d ms", (tookMs) => {
     assert.deepStrictEqual(asked(afterRead(["n3"], tookMs)), ["n2", "n3"])
   })
 
-  it("asks all after a heartbeat", () => {
+  it("asks all followers again after a regular heartbeat", () => {
     const cluster = afterRead(["n3"])
     cluster.run(50)
     assert.deepStrictEqual(asked(cluster), ["n2", "n3"])
   })
 
-  it("tells all of a new commit", () => {
+  it("goes to all followers if the commit index has advanced", () => {
     const cluster = afterRead(["n3"])
     cluster.propose("n1", "a")
     cluster.settle()

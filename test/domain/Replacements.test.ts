@@ -28,7 +28,7 @@ const history = (cluster: PureCluster) =>
   )
 
 describe("a leader that keeps the number of voters", () => {
-  it("lets a further server wait as a learner, and does not report it as lagging", () => {
+  it("keeps an extra server as a spare learner, and does not report it as lagging", () => {
     const cluster = keeping(["n4"])
     cluster.run(40_000)
     assert.deepInclude(configurationOf(cluster), { voters: ["n1", "n2", "n3"], joining: ["n4"] })
@@ -43,7 +43,7 @@ describe("a leader that keeps the number of voters", () => {
     assert.deepEqual(votersOf(cluster), ["n1", "n3", "n4"])
   })
 
-  it("replaces a voter after the time of silence and not before, in one joint change", () => {
+  it("replaces a voter in one joint change, only after it has been silent for the configured time", () => {
     const cluster = keeping(["n4"])
     cluster.crash("n3")
     cluster.run(replaceAfterMs - 100)
@@ -139,7 +139,7 @@ describe("a leader that keeps the number of voters", () => {
     assert.deepInclude(cluster.leaderState("n1").configuration.latest, { learners: ["n4", "n5"], outgoing: [] })
   })
 
-  it("does not take a joiner for silent while it waits for the leader's answer", () => {
+  it("does not count a joining server as silent while that waits for the leader's answer", () => {
     const cluster = keeping([])
     cluster.add("n4")
     cluster.reconfigure("n1", add("n4"))
@@ -200,7 +200,7 @@ describe("a member that answers but stores no entries", () => {
   /** The time after which entries that wait make a member count as stalled, with a margin. */
   const stallMs = 2500
 
-  it("is replaced if it has got the vote with a hung disk", () => {
+  it("is replaced if it became a voter with a hung disk", () => {
     const cluster = keeping(["n4", "n5"])
     cluster.holdDisk("n4")
     cluster.crash("n3")

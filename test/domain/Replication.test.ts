@@ -33,14 +33,14 @@ const termsIn = ({ log }: NodeState): ReadonlyArray<number> =>
 
 const at = (term: number, index: number): EntryId => ({ term, index })
 
-describe("rule L2, Figure 2: a follower commits only what the message proved", () => {
+describe("rule L2, Figure 2: a follower commits only entries that the message shows to match the leader's", () => {
   const stale = node({ terms: [1, 1, 2, 2, 2] })
 
-  it("a heartbeat commits up to its prev, not up to the follower's stale tail", () => {
+  it("a heartbeat commits up to the entry that it names, and not the follower's stale entries after that", () => {
     assert.strictEqual(stepped(stale, appends(at(1, 2), [], 5), 1000).state.commitIndex, 2)
   })
 
-  it("entries commit up to the last of them, however far the leader is", () => {
+  it("a message commits at most its own last entry, however high the leader's commit index is", () => {
     const { state } = stepped(stale, appends(at(1, 1), [entry(1, 2)], 99), 1000)
     assert.deepEqual([state.commitIndex, state.log.lastIndex], [2, 5])
   })
@@ -53,7 +53,7 @@ describe("rule L2, Figure 2: a follower commits only what the message proved", (
     assert.strictEqual(stepped(stale, appends(at(3, 4), [], 5), 1000).state.commitIndex, 0)
   })
 
-  it("an older commit index takes nothing back", () => {
+  it("an older commit index does not lower the follower's", () => {
     const { state } = after(stale, [appends(at(2, 5), [], 4), appends(at(2, 5), [], 2)], 1000)
     assert.strictEqual(state.commitIndex, 4)
   })
@@ -90,7 +90,7 @@ describe("rule L3, §5.3: only a conflict cuts the log", () => {
     assert.deepEqual(termsIn(stepped(committed, appends(at(2, 4), [entry(5, 5)]), 1000).state), [1, 1, 2, 2, 5])
   })
 
-  it("a message whose prev is not held changes nothing, and the answer says where the logs differ", () => {
+  it("a message whose previous entry is missing changes nothing, and the answer says where the logs differ", () => {
     const missing = stepped(five, appends(at(4, 9), [entry(4, 10)]), 1000)
     assert.deepEqual(termsIn(missing.state), [1, 1, 2, 2, 2])
     assert.deepEqual(resultOf(missing), { _tag: "Rejected", prevIndex: 9, conflict: { term: undefined, index: 6 } })
@@ -121,8 +121,8 @@ describe("rule L3, §5.3: only a conflict cuts the log", () => {
   })
 })
 
-describe("rule L4, §5.3: matchIndex is what an answer proved", () => {
-  it("a match names the last entry of the message, never the follower's tail", () => {
+describe("rule L4, §5.3: matchIndex counts only entries that an answer has confirmed", () => {
+  it("an acknowledgement names the last entry of the message, and never the follower's later entries", () => {
     const long = node({ terms: [1, 1, 2, 2, 2] })
     assert.deepEqual(resultOf(stepped(long, appends(at(1, 2), []), 1000)), { _tag: "Matched", matchIndex: 2 })
     assert.deepEqual(resultOf(stepped(long, appends(at(1, 1), [entry(1, 2)]), 1000)), {
@@ -143,7 +143,7 @@ describe("rule L4, §5.3: matchIndex is what an answer proved", () => {
   }
   const matchOf = (cluster: PureCluster, id: string) => cluster.leaderState("n1").role.progress.get(id)?.matchIndex
 
-  it("within a leadership it only grows: late and repeated answers take nothing back", () => {
+  it("it only grows within a term, even with late and repeated answers", () => {
     const cluster = leading()
     cluster.step("n1", answers("n2", { _tag: "Matched", matchIndex: 3 }))
     cluster.step("n1", answers("n2", { _tag: "Matched", matchIndex: 2 }))
@@ -151,7 +151,7 @@ describe("rule L4, §5.3: matchIndex is what an answer proved", () => {
     assert.strictEqual(matchOf(cluster, "n2"), 3)
   })
 
-  it("a rejection's hint beyond the leader's knowledge proves no match", () => {
+  it("the hint in a rejection does not raise it", () => {
     const cluster = leading()
     cluster.step("n1", answers("n2", { _tag: "Rejected", prevIndex: 4, conflict: { term: undefined, index: 4 } }))
     assert.strictEqual(matchOf(cluster, "n2"), 1)
@@ -174,14 +174,14 @@ describe("rule L4, §5.3: matchIndex is what an answer proved", () => {
     assert.strictEqual(cluster.state("n1"), before)
   })
 
-  it("a match beyond the leader's log is ignored", () => {
+  it("an acknowledgement beyond the leader's log is ignored", () => {
     const cluster = leading()
     cluster.step("n1", answers("n2", { _tag: "Matched", matchIndex: 9 }))
     assert.strictEqual(matchOf(cluster, "n2"), 1)
   })
 })
 
-describe("rule L5, Figure 2: entries are prev+1 … prev+n", () => {
+describe("rule L5, Figure 2: the entries of a message follow its previous entry without gaps", () => {
   const before = node({ terms: [1, 1], term: 5 })
   const cases: ReadonlyArray<readonly [string, EntryId, ReadonlyArray<Entry>]> = [
     ["a gap after prev", at(1, 2), [entry(5, 4)]],

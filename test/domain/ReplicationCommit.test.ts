@@ -106,7 +106,7 @@ describe("rule L1, §5.4.2: only an entry of the leader's own term is committed 
 })
 
 describe("rule L6: nothing is acknowledged before it is durable", () => {
-  it("a follower's match waits for its write", () => {
+  it("a follower acknowledges entries only after it has written them", () => {
     const cluster = three()
     cluster.elect("n1")
     cluster.holdDisk("n2")
@@ -119,7 +119,7 @@ describe("rule L6: nothing is acknowledged before it is durable", () => {
     assert.strictEqual(cluster.state("n1").commitIndex, 2)
   })
 
-  it("a match for entries whose earlier write is still pending waits for that write", () => {
+  it("the acknowledgement of repeated entries waits for their pending write", () => {
     const cluster = three()
     cluster.elect("n1")
     cluster.holdDisk("n2")
@@ -137,7 +137,7 @@ describe("rule L6: nothing is acknowledged before it is durable", () => {
     assert.lengthOf(cluster.packets.filter(isMatch), 3)
   })
 
-  it("a match for entries that are committed, but not known to be on this disk, waits too", () => {
+  it("the acknowledgement of committed entries also waits until they are on this disk", () => {
     const cluster = three()
     cluster.elect("n1")
     cluster.run(100)
@@ -230,7 +230,7 @@ describe("rule L6: nothing is acknowledged before it is durable", () => {
     ])
   })
 
-  it("a late completion from an older leadership proves nothing about a replaced entry (ABA)", () => {
+  it("a write that completes late, from an earlier term, does not confirm the entry that replaced it (ABA)", () => {
     const cluster = three()
     cluster.elect("n1")
     cluster.isolate("n1")
@@ -382,7 +382,7 @@ describe("announcements of commits", () => {
     assert.isAtLeast(nextDeadlineMs(cluster.state("n1")), cluster.nowMs + 10)
   })
 
-  it("the round of a read tells the followers without a further message", () => {
+  it("the heartbeat round of a read tells the followers without a further message", () => {
     const cluster = committed()
     cluster.read("n1")
     cluster.settle()

@@ -53,7 +53,7 @@ describe("thesis §6.3, rule R4: a command of a session", () => {
     assert.deepEqual([apply(sessions, numbered(5, 1), 1), apply(sessions, numbered(6, 1), 2)], [1, 2])
   })
 
-  it("is not executed again once its client has seen the answer, which is not kept then", () => {
+  it("is not executed again after its client has seen the answer and the answer was dropped", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     for (const n of [1, 2, 3]) apply(sessions, numbered(5, n), n)
@@ -62,7 +62,7 @@ describe("thesis §6.3, rule R4: a command of a session", () => {
     assert.deepEqual([apply(sessions, numbered(5, 2), 9), apply(sessions, numbered(5, 3), 9)], ["expired", 3])
   })
 
-  it("more than the window behind the latest is not executed, whatever the client says that it has seen", () => {
+  it("is not executed if it is more than the window behind the latest, whatever the client reports as seen", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     apply(sessions, numbered(5, 1), 1)
@@ -73,7 +73,7 @@ describe("thesis §6.3, rule R4: a command of a session", () => {
     assert.strictEqual(apply(sessions, numbered(5, 2), 4), 4)
   })
 
-  it("never counts as answered itself, whatever its client says", () => {
+  it("keeps its answer even if its client claims to have seen that answer already", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     assert.deepEqual([apply(sessions, numbered(5, 1, 99), 1), apply(sessions, numbered(5, 1, 99), 2)], [1, 1])
@@ -81,7 +81,7 @@ describe("thesis §6.3, rule R4: a command of a session", () => {
 })
 
 describe("thesis §6.3, rule R5: the log decides when sessions expire", () => {
-  it("after their time, by the stamps of leaders alone, and their commands are never executed as new", () => {
+  it("sessions expire by the leaders' timestamps alone, and their commands are never executed as new", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening(100))
     assert.strictEqual(apply(sessions, numbered(5, 1), 1, 1100), 1)
@@ -91,7 +91,7 @@ describe("thesis §6.3, rule R5: the log decides when sessions expire", () => {
     assert.strictEqual(apply(sessions, numbered(5, 1), 3, 3101), "expired")
   })
 
-  it("time never goes back: a leader whose time is behind stops it", () => {
+  it("an earlier timestamp from a leader does not move the time back", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening(5000))
     apply(sessions, numbered(5, 1), 1, 10)
@@ -99,7 +99,7 @@ describe("thesis §6.3, rule R5: the log decides when sessions expire", () => {
     assert.strictEqual(apply(sessions, numbered(5, 2), 2, 6000), 2)
   })
 
-  it("the least recently used one first, if there are more than the limit in the log allows", () => {
+  it("the least recently used session expires first if there are more than the logged limit", () => {
     const sessions = new Session.Sessions()
     for (const id of [5, 6, 7]) sessions.open(id, opening())
     apply(sessions, numbered(5, 1), 1)
@@ -114,7 +114,7 @@ describe("thesis §6.3, rule R5: the log decides when sessions expire", () => {
   })
 })
 
-describe("the size of the table", () => {
+describe("the size of the session table", () => {
   const MiB = 1 << 20
   const keep = (sessions: Session.Sessions, sequenced: Sequenced, bytes: number) => {
     const answer = sessions.admit(sequenced, 0, 0)
@@ -133,7 +133,7 @@ describe("the size of the table", () => {
     assert.deepEqual([keep(sessions, numbered(5, 5), 1), keep(sessions, numbered(5, 6), 1)], ["Expired", "Answered"])
   })
 
-  it("is bounded by the lowest numbers, in whatever order they came", () => {
+  it("is bounded by dropping the lowest numbers, in whatever order they arrived", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     for (const n of [20, 3, 1, 2]) keep(sessions, numbered(5, n), 5 * MiB)
@@ -141,7 +141,7 @@ describe("the size of the table", () => {
     assert.deepEqual(numbersOf(sessions), [2, 3, 20])
   })
 
-  it("is bounded for one answer: the latest is kept, whatever its size", () => {
+  it("may exceed its bound for the latest answer, which is always kept", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     keep(sessions, numbered(5, 1), 1)
@@ -168,7 +168,7 @@ describe("the size of the table", () => {
     assert.deepEqual(copy.save().sessions.map(({ id }) => id), [3, 6, 4, 5])
   })
 
-  it("does not matter between the entries at which it is checked: the same commands are admitted", () => {
+  it("may exceed its bound between two checks without changing which commands are admitted", () => {
     const sessions = new Session.Sessions()
     for (const id of [5, 6]) sessions.open(id, opening())
     for (let n = 1; n <= 80; n++) assert.strictEqual(keep(sessions, numbered(5, n), MiB), "Execute")
@@ -176,7 +176,7 @@ describe("the size of the table", () => {
     assert.strictEqual(keep(sessions, numbered(6, 1), 1), "Execute")
   })
 
-  it("does not change a captured table", () => {
+  it("is reduced without changing a copy that was captured for a snapshot", () => {
     const sessions = new Session.Sessions()
     sessions.open(5, opening())
     for (let n = 1; n <= 20; n++) keep(sessions, numbered(5, n), MiB)
@@ -187,7 +187,7 @@ describe("the size of the table", () => {
   })
 })
 
-describe("a captured table", () => {
+describe("a session table that was captured for a snapshot", () => {
   it("does not change when its sessions change later", () => {
     const sessions = new Session.Sessions()
     for (const id of [5, 6]) sessions.open(id, opening())
@@ -246,7 +246,7 @@ describe("thesis §6.3, rule R5: the log time", () => {
   })
 })
 
-describe("a table from a snapshot", () => {
+describe("a session table that was restored from a snapshot", () => {
   it("behaves like the original table", () => {
     const original = new Session.Sessions()
     const below = randomBelow(1)

@@ -22,7 +22,7 @@ describe("Settings", () => {
     assert.match(problemsOf({ replaceAfterMs: 60_000 }).join(), /has no effect with keepVoters \(0\)/)
   })
 
-  it("the settings that a program of the first release writes out compile, and a node adds the later ones", () => {
+  it("a program that lists all settings of the first release still compiles, and gets defaults for later ones", () => {
     const settings: Settings.Settings = {
       electionTimeoutMsMin: 150,
       electionTimeoutMsMax: 300,
@@ -72,13 +72,13 @@ describe("Settings", () => {
     })
   }
 
-  it("each relation holds at its very limit", () => {
+  it("each constraint between two settings accepts its boundary value", () => {
     assert.deepEqual(problemsOf({ heartbeatIntervalMs: 75, electionTimeoutMsMax: 300 }), [])
     assert.deepEqual(problemsOf({ appendBytesMax: 500, inflightBytesMax: 500, uncommittedBytesMax: 500 }), [])
     assert.deepEqual(problemsOf({ snapshotChunkBytes: Settings.messageBytesMax / 2 }), [])
   })
 
-  it("a number that must be whole and above 0, and is not, is refused by name", () => {
+  it("a setting that must be a positive integer is refused by name otherwise", () => {
     for (const value of [0, -1, 1.5, Number.NaN, Infinity]) {
       assert.include(
         problemsOf({ inflightMessagesMax: value })[0],
@@ -87,7 +87,7 @@ describe("Settings", () => {
     }
   })
 
-  it("a number that may be 0 is refused by name if it is less, or not whole", () => {
+  it("a setting that may be 0 is refused by name if it is negative or fractional", () => {
     for (const name of ["snapshotGrowthPercent", "logTailEntriesMax", "clockDriftPercentMax"] as const) {
       assert.deepEqual(problemsOf({ [name]: 0 }), [])
       for (const value of [-1, 0.5, Number.NaN]) {
@@ -100,14 +100,14 @@ describe("Settings", () => {
     }
   })
 
-  it("rule R3: leases are off by default, and may be switched on where servers promise loyalty", () => {
+  it("rule R3: leases are off by default, and can be switched on", () => {
     assert.isFalse(Settings.defaults.leaseReads)
     assert.deepEqual(problemsOf({ leaseReads: true }), [])
     assert.deepEqual(problemsOf({ leaseReads: true, clockDriftPercentMax: 99 }), [])
     assert.deepEqual(problemsOf({ leaderStickiness: false }), [])
   })
 
-  it("a tail that does not fit into the default log makes the log longer, also if a program passes all defaults", () => {
+  it("a log tail above the default log limit raises that limit, even if a program passes all defaults", () => {
     for (const logTailEntriesMax of [800_000, Number.MAX_SAFE_INTEGER]) {
       for (const others of [{}, Settings.defaults]) {
         const made = Settings.make({ ...others, logTailEntriesMax })

@@ -32,7 +32,7 @@ describe("a pre-candidate", () => {
     assert.isTrue(goesAhead(asking([asks("n1", origin, 3)])), "another term")
   })
 
-  it("yields for one election timeout with grace, however often both ask", () => {
+  it("yields for one extended election timeout, however often both ask for pre-votes", () => {
     const again = after(asking([asks("n1")]), [ticked, asks("n1")], 2199).state
     assert.deepStrictEqual([goesAhead(again, 2199), goesAhead(again, 2200)], [false, true])
   })
@@ -60,29 +60,29 @@ describe("a pre-candidate", () => {
   })
 })
 
-describe("a candidate with grace", () => {
+describe("a candidate whose timeout is extended by a grace period", () => {
   const hasGrace = (state: NodeState): boolean => nextDeadlineMs(state) >= 1600
   const ofFive = (...events: ReadonlyArray<Event>) =>
     asking([grants("n3"), grants("n4"), votes("n2", true), ...events], { configuration: ofVoters(five) })
 
-  it("gives it up if it has a rival, and only one voter has not answered", () => {
+  it("drops the extension if it has a rival, and only one voter has not answered", () => {
     assert.isFalse(hasGrace(asking([grants("n3"), stands("n3")])))
     assert.isFalse(hasGrace(ofFive(votes("n3", true), votes("n4", false), stands("n1"))))
     assert.isFalse(hasGrace(ofFive(stands("n1"), votes("n3", true), votes("n4", false))))
   })
 
-  it("gives it up if it has lost", () => {
+  it("drops the extension if it has lost the election", () => {
     assert.isFalse(hasGrace(asking([grants("n3"), votes("n1", false), votes("n3", false)])))
   })
 
-  it("keeps it while slow voters may still elect it", () => {
+  it("keeps the extension while slow voters may still elect it", () => {
     assert.isTrue(hasGrace(ofFive(stands("n1"), votes("n3", true))))
     assert.isTrue(hasGrace(asking([grants("n3"), votes("n1", false)])), "a denial without a rival")
     const yielded = asking([asks("n1"), { _tag: "PeerLost", peer: "n1" }, grants("n3"), votes("n2", true)])
     assert.isTrue(hasGrace(yielded), "a rival of the pre-vote only")
   })
 
-  it("keeps it without pre-vote", () => {
+  it("keeps the extension if pre-vote is off", () => {
     assert.isTrue(hasGrace(asking([stands("n3")], { settings: { preVote: false } })))
   })
 

@@ -42,7 +42,7 @@ it("a restarted server keeps its vote and its log, and counts nothing as committ
   assert.throws(() => Step.entries(state, { from: 2, to: 3 }), /has the entries 1 to 2, not 2 to 3/)
 })
 
-it("a server restarts after its snapshot, with the members of that", () => {
+it("a server restarts from its snapshot, with the snapshot's members", () => {
   const snapshot = { last: { index: 5, term: 1 }, configuration: Configuration.ofVoters(["n1", "n4"]), sizeBytes: 9 }
   const state = Step.restart({ ...options, hardState, snapshot, entries: [noop(6)] })
   assert.include(state, { commitIndex: 5, lastApplied: 5 })
@@ -58,7 +58,7 @@ it("a restart refuses a log with a gap, a repeated entry, or a term that was not
   assert.throws(restart(noop(1, 3)), /Store every hardState/)
 })
 
-it("a restart takes null for no vote, and refuses bytes that went through JSON", () => {
+it("a restart reads null as no vote, and refuses bytes that were converted to JSON", () => {
   const stored = JSON.parse(JSON.stringify({
     hardState: { term: 2, votedFor: null },
     entries: [{ ...noop(1), payload: { _tag: "Command", bytes: Uint8Array.of(1) } }]

@@ -68,7 +68,7 @@ describe("an answer from a server outside of the configuration", () => {
   })
 })
 
-describe("a term that no election ever reached", () => {
+describe("an implausibly high term", () => {
   it("is ignored in every message, from any server", () => {
     const cluster = new PureCluster({ voters })
     cluster.elect("n1")

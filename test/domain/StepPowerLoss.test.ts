@@ -45,7 +45,7 @@ for (const [what, settings] of [["", {}], [", with snapshots taken and installed
   describe(`§5.5: a crash between any two commands${what}`, () => {
     const { boundaries } = script(-1, settings)
 
-    it("the script passes many boundaries, and commits what it proposed", () => {
+    it("without a crash, the scenario has over 300 crash points, and commits its proposals", () => {
       const cluster = script(-1, settings)
       assert.isAbove(boundaries, 300)
       assert.isAtLeast(cluster.figure3.committed.length, 7)
@@ -54,7 +54,9 @@ for (const [what, settings] of [["", {}], [", with snapshots taken and installed
       assert.strictEqual(installs.length > 0, settings === compacting)
     })
 
-    it("each boundary in turn: no property breaks, and the cluster agrees afterwards", { tags: "slow" }, () => {
+    it("a crash at each point in turn breaks no safety property, and the cluster converges afterwards", {
+      tags: "slow"
+    }, () => {
       for (let crashAt = 0; crashAt < boundaries; crashAt++) {
         const cluster = script(crashAt, settings)
         assert.isAbove(cluster.boundaries, crashAt, "the crash happened")
@@ -62,7 +64,7 @@ for (const [what, settings] of [["", {}], [", with snapshots taken and installed
       }
     })
 
-    it("a power cut of the whole cluster at each boundary loses nothing that was committed", () => {
+    it("a power cut of the whole cluster at each point loses nothing that was committed", () => {
       for (let crashAt = 0; crashAt < boundaries; crashAt += 3) {
         const cluster = script(crashAt, settings)
         const { length } = cluster.figure3.committed

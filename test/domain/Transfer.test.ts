@@ -20,7 +20,7 @@ const replyTo = (cluster: PureCluster, from: NodeId, to?: NodeId) => {
 }
 
 describe("thesis §3.10, rule M7: leadership transfer", () => {
-  it("a leader that is removed while it hands over tells no other server to stand against its successor", () => {
+  it("a leader that is removed during a transfer asks no second server to stand for election", () => {
     const cluster = leading()
     cluster.reconfigure("n1", { _tag: "Remove", id: "n1" })
     cluster.transfer("n1", "n3")
@@ -36,7 +36,7 @@ describe("thesis §3.10, rule M7: leadership transfer", () => {
     assert.deepStrictEqual(cluster.leaders(), ["n3"])
   })
 
-  it("the successor leads at once, though all voters are still loyal to the old leader", () => {
+  it("the successor is elected at once, although all voters have just heard the old leader", () => {
     const cluster = leading()
     const { term } = cluster.state("n1")
     const reply = replyTo(cluster, "n1", "n3")
@@ -62,7 +62,7 @@ describe("thesis §3.10, rule M7: leadership transfer", () => {
     assert.deepEqual(cluster.leaders(), ["n3"])
   })
 
-  it("without a name the voter that has most of the log takes over", () => {
+  it("without a named successor, the voter with the longest log takes over", () => {
     const cluster = leading()
     cluster.holdDisk("n2")
     cluster.propose("n1", "a")
@@ -110,7 +110,7 @@ describe("thesis §3.10, rule M7: leadership transfer", () => {
     assert.strictEqual(reply?._tag === "Refused" && "reason" in reply.refusal && reply.refusal.reason, "Pending")
   })
 
-  it("voids the lease, for all of this leadership: the successor may still stand at any later time (rule R3)", () => {
+  it("disables the lease for the rest of the term, because the successor may still stand later (rule R3)", () => {
     const cluster = leading({ leaseReads: true })
     cluster.run(200)
     assert.isAbove(cluster.leaderState("n1").role.readLeaseUntilMs, cluster.nowMs)

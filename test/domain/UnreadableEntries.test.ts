@@ -45,7 +45,7 @@ describe("a follower that can't read an entry", () => {
     assert.deepEqual(answers(follower, unreadable(1, 5), unreadable(1, 9)), needs(5))
   })
 
-  it("follows the term rule, like for any other message", () => {
+  it("applies the usual rules for terms to the message", () => {
     assert.deepEqual(answers(follower, unreadable(1, 5, 2)), needs(5, 2))
     assert.deepEqual(answers(node({ terms: [1], term: 3 }), unreadable(1, 5)), [
       { _tag: "AppendEntriesResponse", term: 3, round: 0, result: { _tag: "Stale" } }

@@ -16,7 +16,7 @@ describe("an unfinished step", () => {
     }
   )
 
-  it("is followed by the rest of a chain that the handler has not awaited", async () => {
+  it("finishes, and so do the steps chained to it, although the handler has not awaited them", async () => {
     const { jobs, seen, titan } = await start()
     void jobs.workflow((_, job) => {
       void job.step("charge", () => titan.clock.sleep(5000)).then(() => job.step("ship", () => seen.push("ship")))

@@ -70,7 +70,7 @@ const ShopLive = tableShop(Shop)
 
 describe("a machine with a Table", () => {
   it.effect(
-    "has it as payload, result, answer and event, and keeps its order through a restart from a snapshot",
+    "uses it as payload, result, answer and event, and keeps its order through a restart from a snapshot",
     inCluster({ machines: { shop: ShopLive } }, function*(cluster, { odd }) {
       const shop = yield* Banks.clientOf(Shop, cluster.client, false)
       yield* shop.Put({ prices: fruit })
@@ -130,7 +130,7 @@ describe("a machine with a Table", () => {
     })
 
   it.effect(
-    "is marked if its rows have another order than on the other servers",
+    "is reported as diverged if its rows have another order than on the other servers",
     inCluster({ stateMachine: byNode((id) => storing(id === "n3" ? "ba" : "ab").layer) }, function*(cluster) {
       yield* storing("").on(cluster.client).propose()
       yield* compared
@@ -177,7 +177,7 @@ describe("a machine with a Table", () => {
     )
   })
 
-  it.effect("takes it as JSON, but no key twice", () =>
+  it.effect("accepts a Table as JSON, and refuses a duplicate key", () =>
     Effect.gen(function*() {
       const { decode } = ProcedureJson.make(Rpc.make("Put", { payload: { prices: Prices } }))
       deepStrictEqual(yield* decode({ prices: [...fruit] }), { _tag: "Put", prices: fruit })

@@ -34,15 +34,15 @@ describe(`only ${upgrades} names old releases and their feature levels`, () => {
     ["while the leader runs Titan 0.6", true],
     ["It needs feature level 10", false],
     ["http://10.0.0.1:7101 and 0.0.0.0", false]
-  ])("%s names one: %s", (text, isOld) => assert.strictEqual(namesThePast(text), isOld))
+  ])("the text %j names an old release or level: %s", (text, isOld) => assert.strictEqual(namesThePast(text), isOld))
 
-  it("no other page does", () => {
+  it("no other page names them", () => {
     const pages = files.filter((file) => /^(?:README|AGENTS|SECURITY|(?:docs|examples|ops)\/.*)\.md$/.test(file))
     assert.include(pages, upgrades)
     assertNone(linesWhere(pages.filter((page) => page !== upgrades), namesThePast))
   })
 
-  it("no docstring of the public API does", () => {
+  it("no docstring of the public API names them", () => {
     const modules = publicModules()
     const docstrings = [
       ...modules.map((file) => ({ place: file, text: headerOf(file) })),
@@ -54,6 +54,6 @@ describe(`only ${upgrades} names old releases and their feature levels`, () => {
     assertNone([...new Set(docstrings.filter(({ text }) => namesThePast(proseOf(text))).map(({ place }) => place))])
   })
 
-  it.effect("no help text does", () =>
+  it.effect("no help text names them", () =>
     Effect.map(helpPage, (help) => assertNone(help.split("\n").filter(namesThePast))))
 })

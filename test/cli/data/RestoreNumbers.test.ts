@@ -60,7 +60,7 @@ const failure = (promise: Promise<unknown>): Promise<string> =>
   promise.then(() => assert.fail("it has succeeded"), (error: unknown) => String(error))
 
 describe("a counter", () => {
-  it.live("passes the lost numbers after each restore, also for a client that keeps running", () =>
+  it.live("skips the numbers that each restore has lost, also for a client that keeps running", () =>
     withSite(async (site) => {
       await using client = connect({ endpoints: [site.url] })
       let server = await site.start("first")
@@ -129,7 +129,7 @@ describe("a single server on an older copy of its directory", () => {
     }))
 })
 
-describe("a return to the data of the first cluster, after two restores in a row", () => {
+describe("restoring the first cluster's data again, after two restores in a row", () => {
   it.live("is refused at its start by the archive, until the operator follows the advice", () =>
     withSite(async (site) => {
       const options = { archive: join(site.root, "archive") }

@@ -59,7 +59,7 @@ it.live("a WebSocket that gets no answer has timed out", () =>
     assert.strictEqual(ConnectionErrors.obstacleOf(error), "Timeout")
   }))
 
-it("words in a message decide nothing", () => {
+it("words such as \"timeout\" in an error's message don't affect its diagnosis", () => {
   const error = new Error("connect EHOSTUNREACH timeout-TLS.example:403, after ECONNREFUSED")
   assert.deepStrictEqual([ConnectionErrors.obstacleOf(error), ConnectionErrors.statusOf(error)], [undefined, undefined])
 })

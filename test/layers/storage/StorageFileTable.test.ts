@@ -6,7 +6,7 @@ import { Letters, withLetters } from "../../fixtures/table.ts"
 import { clientOf, start } from "../soleServer.ts"
 import { imageOf, quietly, restore, temporaryDirectory } from "../storageDirectory.ts"
 
-it.live("a server opens table-1 with its rows in their order, and finds them by their keys", () =>
+it.live("a server opens the fixture table-1 with its rows in their order, and finds them by their keys", () =>
   Effect.gen(function*() {
     const directory = yield* temporaryDirectory
     restore(directory, imageOf(Path.join(import.meta.dirname, "../../fixtures/table-1")))

@@ -61,7 +61,7 @@ const consume = ({ cluster }: World, handler: Parameters<typeof Shop.layerConsum
     )
   ).pipe(Effect.andThen(Effect.sleep(3000)))
 
-describe.each([true, false])("a pack for a machine that runs alone: %s", (alone) => {
+describe.each([true, false])("a pack of simultaneous commands (machine without the store: %s)", (alone) => {
   it.effect("is one entry, whose commands have their own indices, events and metrics", () =>
     inCluster({ alone }, function*(world) {
       const { leader, packs, raft, shop } = world
@@ -148,7 +148,7 @@ describe.each([true, false])("a pack for a machine that runs alone: %s", (alone)
       assert.deepStrictEqual(emitted.map(({ index }) => index), receipts.map(({ index }) => index))
     }))
 
-  it.effect("stops the start of a program whose edited schema can't read a part", () =>
+  it.effect("stops the start of a program whose edited schema can't read one of its commands", () =>
     inCluster({ alone, size: 1 }, function*({ cluster, packs, shop }) {
       yield* together([shop.Add({}), shop.Plan({}), shop.Add({})])
       assert.deepStrictEqual(packs(), [3])
@@ -195,7 +195,7 @@ describe("a pack that is sent again", () => {
     })
   })
 
-  it.effect("lacks the calls that were interrupted or have failed as not applied", () =>
+  it.effect("leaves out the calls that were interrupted or have failed as not applied", () =>
     inCluster({}, function*({ connect, packs }) {
       let isOpen = true
       const { shop } = yield* connect({
@@ -217,7 +217,7 @@ describe("a pack that is sent again", () => {
       assert.deepStrictEqual(totalsOf(yield* Fiber.join(late)), [102, 103])
     }))
 
-  it.effect("is applied once after its leader has passed on only some reserved indices", () =>
+  it.effect("is applied once if its leader crashed after replicating only some of its indices", () =>
     inCluster({ settings: trickling }, function*({ cluster, onStep, packs, shop }) {
       const leader = yield* cluster.awaitLeader
       const { lastLogIndex } = yield* cluster.node(leader).status
@@ -235,7 +235,7 @@ describe("a pack that is sent again", () => {
     }))
 })
 
-describe("a part that the leader refuses", () => {
+describe("a command in a pack that the leader refuses", () => {
   const limited = (name: string): GuardedNode.Holder => ({
     name: "team",
     role: "write",
@@ -345,7 +345,7 @@ it.effect("each call of a pack has its spans on the client and on the server", (
   }).pipe(Effect.provideService(Tracer.Tracer, tracer), Effect.provideService(Tracing, true))
 })
 
-it.effect("the calls of a pack whose results fit into no message learn that they have run", () =>
+it.effect("if the results of a pack exceed the size of a message, its calls report that they have run", () =>
   inCluster({ size: 1 }, function*({ connect }) {
     const oversized = Exit.fail(new Cut({ oversizedBytes: 1e8 }))
     const { shop } = yield* connect({ around: (propose) => (asked) => Effect.as(propose(asked), [oversized]) })

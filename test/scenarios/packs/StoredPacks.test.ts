@@ -26,7 +26,7 @@ import { inCluster as inWorld, leavingBehind, trickling } from "./world.ts"
 const totalsIn = (options: MachineHistory.Options) =>
   Effect.map(all(MachineHistory.replay(ShopLive, options)), (steps) => steps.map(({ state }) => state))
 
-describe("the directory packs-1", () => {
+describe("the data directory in the fixture packs-1", () => {
   it.live("starts without repeating the pack whose reply its snapshot has", () =>
     Effect.gen(function*() {
       const directory = yield* copyOf("packs-1")

@@ -128,7 +128,7 @@ describe("a server that is attached to a program's HTTP server without TLS", () 
       assert.strictEqual(yield* upgradeStatus(titan.url, "/raft"), 101)
     }))
 
-  it.live("takes tokens: null for no tokens", () =>
+  it.live("treats the option tokens: null as having no tokens", () =>
     Effect.gen(function*() {
       const options = { ...yield* single, tokens: null as never }
       const titan = yield* Effect.acquireRelease(

@@ -54,7 +54,7 @@ describe("a variable that is no setting", () => {
       assert.isDefined(description.archive)
     }))
 
-  it("is never a variable of another command", async () => {
+  it("is accepted if another command of titan reads it", async () => {
     await Commands.loadAll()
     assert.isUndefined(problem(Object.fromEntries(Setting.all().map(({ variable }) => [variable, "x"])), {}, true))
   })

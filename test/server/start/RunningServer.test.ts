@@ -11,7 +11,7 @@ describe("a new server that meets an existing cluster with its own list of serve
     ["0123456789abcdef", "with another cluster name"],
     [RestoredId.make(timeMs, "0123456789abcdef"), "which was restored or recovered"],
     [RestoredId.ofRecovery("7c1e09aa", timeMs, "5d20f6c3"), "which was restored or recovered"]
-  ])("explains the id %s", (clusterId, cause) => {
+  ])("explains the likely cause from the other cluster's id %s", (clusterId, cause) => {
     assert.include(describeOtherCluster(own, { clusterId, member: "n3", isMember: true, servers }), cause)
   })
 })

@@ -28,7 +28,7 @@ it("an answered request gets the entry that its reply names, although an equal c
   assert.deepStrictEqual(idsAfter(matching, success, success), [2, 1])
 })
 
-it("an entry that no open request explains is blamed on a refused request, or counts as a repetition", () => {
+it("an entry that matches no open request is attributed to a refused request, or counts as a repetition", () => {
   assert.deepStrictEqual(idsAfter(sending("NotApplied", "Unknown"), success, success), [2, 1])
   assert.deepStrictEqual(idsAfter(sending("Unknown"), success, success), [1, 1])
   assert.deepStrictEqual(idsAfter(sending(), success), [0])

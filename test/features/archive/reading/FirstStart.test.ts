@@ -34,7 +34,7 @@ const start = (storage: Storage["Service"], recovered: Recovered, archive?: Arch
   FirstStart.checking({ ...storage, recover: () => Effect.succeed(recovered) }, archive, "--archive")
     .recover(Configuration.unknown)
 
-describe("a restored server that is ahead of the clock", () => {
+describe("a restored server whose revisions are ahead of the clock", () => {
   it.effect("starts only with an archive, until the clock has caught up", () =>
     Effect.gen(function*() {
       const { recovered, storage } = yield* restored(nowMs + 3_600_000)

@@ -36,7 +36,7 @@ describe("a database error has a field with its reason, so that no client needs 
     { size: 1 }
   )
 
-  it("and clients of 0.7.0 see only white space after the message", () => {
+  it("in a form that clients of 0.7.0 read as white space after the message", () => {
     const failure = { _tag: "Failed", reason: "Limit", code: 0, message: "too much", position: 0 } as const
     const textOf = (reply: Uint8Array): string => Buffer.from(reply).toString("latin1")
     const withKind = textOf(replies.encode({ ...failure, kind: "LargeCommit" }))

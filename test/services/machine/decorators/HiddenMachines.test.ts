@@ -36,7 +36,7 @@ it.effect.each(
     ]
   ] as const
 )(
-  "a server refuses to start with a hidden machine that %s",
+  "a server refuses to start if a wrapper hides a machine that %s",
   ([, layer]) =>
     Effect.map(Effect.flip(start(layer)), ({ message }) => assert.include(message, "begin the wrapper with ...machine"))
 )
@@ -47,7 +47,7 @@ it.effect("a server starts with a wrapper that spreads or embeds its machine", (
     start
   ))
 
-it.effect("a node stops before a hidden machine applies a command", () =>
+it.effect("a node stops before a machine that its wrapper hides applies a command", () =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.make({ size: 1, seed: 1, stateMachine: hiding })
     yield* Effect.flip(TestCluster.whileTimePasses(Total.on(cluster.client).propose(1)))

@@ -14,7 +14,7 @@ it.each([
   ["Rollup's numbers", "({ cents }) => fee(cents)", "({ cents: cents$2 }) => fee$1(cents$2)"],
   ["a minifier's names", "(e,{net:t})=>Xa(e+t)", "(n,{net:r})=>b$(n+r)"],
   ["spaces in an expression of a template", "(a) => `x ${f(a)}`", "(a) => `x ${ f( a ) }`"]
-])("the text of a handler doesn't depend on %s", (_, first, second) => {
+])("the hashed text of a handler doesn't depend on %s", (_, first, second) => {
   assert.strictEqual(normalized(first), normalized(second))
 })
 
@@ -29,11 +29,11 @@ it.each([
   ["a space in a template", "(a) => `${a} b`", "(a) => `${a}b`"],
   ["the code after a URL", "(a) => [`https://${a}`, 1]", "(a) => [`https://${a}`, 2]"],
   ["the code after a pattern", "(a) => /\\/\\//.test(a) ? 1 : 2", "(a) => /\\/\\//.test(a) ? 2 : 1"]
-])("an edit of %s changes it", (_, first, second) => {
+])("an edit of %s changes the hashed text", (_, first, second) => {
   assert.notStrictEqual(normalized(first), normalized(second))
 })
 
-it("a mark stays as logs have stored it", () => {
+it("the hash of a handler stays the same as in stored logs", () => {
   const Pay = {
     toString: () => "(total, { cents }) => Result.succeed({ state: total + cents, result: `${cents} paid` })"
   }

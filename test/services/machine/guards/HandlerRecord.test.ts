@@ -31,7 +31,7 @@ const pastedFrom = (message: unknown): Array<string> =>
 describe.each([
   { alone: true, isPlanned: true },
   { alone: false, isPlanned: false }
-])("a machine with alone: $alone, after a stop with isPlanned: $isPlanned", ({ alone, isPlanned }) => {
+])("a restarted machine (without the store: $alone, after a planned stop: $isPlanned)", ({ alone, isPlanned }) => {
   /** Its result starts a release on one disk, deposits, and returns the balance or the refusal. */
   const server = () => {
     const storage = StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" }) })
@@ -65,7 +65,7 @@ describe.each([
   )
 
   it.effect(
-    "accepts one edit with the printed sameHandlers, and can go back",
+    "accepts one edit with the printed sameHandlers, and can be rolled back",
     simulated(function*() {
       const start = server()
       yield* start(ledgerWith(released), 100)
@@ -77,7 +77,7 @@ describe.each([
   )
 
   it.effect(
-    "is amended, loses the old handler, and serves the unchanged client throughout",
+    "serves an unchanged client while it is amended, and after its old handler is deleted",
     simulated(function*() {
       const start = server()
       yield* start(ledgerWith(released), 100)
@@ -181,7 +181,7 @@ it.effect(
   })
 )
 
-it.live("the replay of an archive refuses an edited handler with both lines to paste", () =>
+it.live("the replay of an archive refuses an edited handler, and suggests both sameHandlers and amend", () =>
   Effect.gen(function*() {
     const live = ledgerWith(released)
     const cluster = yield* record(() => live.layer)

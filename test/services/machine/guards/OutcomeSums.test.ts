@@ -51,7 +51,7 @@ it.effect(
   })
 )
 
-it.live("the replay of the archive in handlers-1 refuses a program that computes another result", () =>
+it.live("the replay of the fixture handlers-1 refuses a program that computes another result", () =>
   Effect.gen(function*() {
     const directory = yield* restored(yield* sourceIn(yield* copyOf("handlers-1")))
     const refusalOf = (live: Live) =>
@@ -92,7 +92,7 @@ describe("the replay of an archive", { tags: "slow" }, () => {
     }).pipe(quietly))
 })
 
-describe.each(["result", "event"])("the sum of one %s", (kind) => {
+describe.each(["result", "event"])("the checksum of one %s", (kind) => {
   const Outcome = Schema.Union([
     Schema.TaggedStruct("Order", { note: Schema.optional(Schema.String) }),
     Schema.TaggedStruct("Report", { json: Schema.Unknown })
@@ -137,14 +137,14 @@ describe.each(["result", "event"])("the sum of one %s", (kind) => {
     }))
 })
 
-describe("the sums of two servers", () => {
+describe("two servers' checksums of results and events", () => {
   const run = (sums: OutcomeSums, result: number, layout = "a") => {
     sums.begin(layout)
     sums.add(Uint8Array.of(result), layout.charCodeAt(0))
   }
   const entryOf = (sums: OutcomeSums) => HandlerEntries.decode(sums.entry()) as HandlerEntries.Sums
 
-  it("are compared by the next entry if a command was under way", () => {
+  it("are compared at the next checksum entry if a command was in flight", () => {
     const both = [new OutcomeSums(), new OutcomeSums()] as const
     for (const sums of both) run(sums, 1)
     const early = entryOf(both[0])

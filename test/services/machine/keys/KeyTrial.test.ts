@@ -58,7 +58,7 @@ const ordered: ReadonlyArray<readonly [string, unknown, (value: unknown) => stri
   ["a Set", new Set("ab"), listed]
 ]
 
-it.each(ordered)("the trial finds a key that depends on the order within %s", (_, command, keyOf) => {
+it.each(ordered)("the check finds a key that depends on the order within %s", (_, command, keyOf) => {
   assert.include(KeyTrial.problemOf("Pay", keyOf, command), "depends on the order")
 })
 

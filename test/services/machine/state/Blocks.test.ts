@@ -148,7 +148,7 @@ describe("the hashes of a large map", () => {
       assert.strictEqual((yield* hashesOf(schema, HashMap.fromIterable(pairs.toReversed())))[1], sorted)
     }))
 
-  it.effect("differ only before sorting if rows have another order of fields, -0 or an undefined field", () =>
+  it.effect("treat another order of fields, -0 or an undefined field as a difference only in the exact hash", () =>
     Effect.gen(function*() {
       const schema = Schema.HashMap(Int, Struct({ ...Account.fields, note: Schema.optional(Int) }))
       const [exact, sorted] = yield* hashesOf(schema, accounts)
@@ -243,7 +243,7 @@ describe("a snapshot with blocks", () => {
     assert.throws(() => StateContent.make(schema).decode(damaged), /cannot be restored: a block of a map is damaged/)
   })
 
-  it.live("is read from blocks-7", () =>
+  it.live("is read from the fixture blocks-7", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       restore(directory, imageOf(Path.join(import.meta.dirname, "../../../fixtures/blocks-7")))

@@ -107,7 +107,7 @@ describe("a snapshot", () => {
     assert.match(lossesOf(Bill, state).join(), /field format is dropped.*field self is dropped/)
   })
 
-  it.live("is read from extras-6", () =>
+  it.live("is read from the fixture extras-6", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       restore(directory, imageOf(Path.join(import.meta.dirname, "../../../fixtures/extras-6")))

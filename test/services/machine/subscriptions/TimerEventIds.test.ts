@@ -149,7 +149,7 @@ describe("a timer that fires again after a restore", () => {
       assert.deepStrictEqual(yield* (yield* started(2, backup, { layer })).fire(1000), yield* lost.fire(1000))
     }))
 
-  it.effect("keeps the id if it was set before the cluster had the level for these ids", () =>
+  it.effect("keeps the id if it was set before the cluster reached the feature level for these ids", () =>
     Effect.gen(function*() {
       const old = yield* started(1, undefined, { level: firstLevel.timerEventIds - 1 })
       yield* old.send(plan)
@@ -185,7 +185,7 @@ describe("the id of a timer's event", () => {
       assert.deepStrictEqual(second.idsAt(5103, 1), ids)
     }))
 
-  it.live("is read from reminders-1", () =>
+  it.live("is read from the fixture reminders-1", () =>
     Effect.gen(function*() {
       const { offered } = yield* connect(yield* open(yield* copyOf("reminders-1"), () => RemindersLive.layer))
       assert.deepStrictEqual(yield* offered, { text: "now", id: "3cf44ce9f6e91a5ff70beaea20736ba5" })

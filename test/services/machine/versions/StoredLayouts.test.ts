@@ -29,7 +29,7 @@ const startOn = Effect.fnUntraced(function*(source: Restore.Source, machine: typ
 const refusalOf = (source: Restore.Source, machine: typeof Wallet) =>
   Effect.map(Effect.flip(startOn(source, machine)), ({ message }) => message)
 
-describe("a machine that runs alone, after a restore", () => {
+describe("a machine that runs without the store, after a restore", () => {
   it.live("refuses a backup if its state lacks a field with data, and otherwise starts", () =>
     Effect.gen(function*() {
       const cluster = yield* record(() => Wallet.layer)
@@ -51,7 +51,7 @@ describe("a machine that runs alone, after a restore", () => {
       assert.deepStrictEqual(yield* startOn(archive, walletOf({ cents: Cents }, both)), { cents: 500 })
     }).pipe(quietly))
 
-  it.live("reads the schema of the state from reminders-1", () =>
+  it.live("reads the schema of the state from the fixture reminders-1", () =>
     Effect.gen(function*() {
       const backup = yield* sourceIn(yield* copyOf("reminders-1"))
       assert.match(yield* refusalOf(backup, Wallet), /only in part.*sent/)

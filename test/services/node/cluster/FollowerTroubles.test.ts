@@ -14,7 +14,7 @@ const start = Effect.fnUntraced(function*(options: Parameters<typeof settled>[0]
 })
 
 describe("the leader's number of voters that may fail", () => {
-  it.effect("counts a lasting cut between two followers, in one direction, until it ends", () =>
+  it.effect("counts a lasting one-way partition between two followers, until it ends", () =>
     Effect.gen(function*() {
       const { cluster, follower, other, status } = yield* start()
       cluster.network.cut(follower, other)
@@ -26,7 +26,7 @@ describe("the leader's number of voters that may fail", () => {
       assert.strictEqual(failuresTolerated({ status: yield* status }), 1)
     }))
 
-  it.effect("counts no cut when a voter returns, and a follower reconnects a moment after the leader", () =>
+  it.effect("counts no partition when a voter returns, and a follower reconnects a moment after the leader", () =>
     Effect.gen(function*() {
       const { cluster, follower, other, status } = yield* start()
       yield* cluster.crash(other)

@@ -52,7 +52,7 @@ const levelOf = (cluster: Cluster, id: string) =>
 const problemOf = (cluster: Cluster, id: string) =>
   Effect.map(cluster.node(id).status, (status) => Readiness.firstFailure(Readiness.ready(status)))
 
-describe.each([store, counter])("a cluster of $name with data below the minimum level", ({ current, old, write }) => {
+describe.each([store, counter])("a cluster of $name below the minimum feature level", ({ current, old, write }) => {
   /** Writes with the old program, stops all servers, and starts n1 and n2 with the current one. */
   const upgraded = Effect.fnUntraced(function*(options: Partial<TestCluster.Options> = {}, holdUpgrades = false) {
     const cluster = yield* TestCluster.make({ size: 3, seed: 1, stateMachine: old, ...options })

@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net"
 import { Readable, Writable } from "node:stream"
 import { callerOf } from "../../../../src/testing/cluster/real-work/RealOperations.ts"
 
-describe("Node's private parts", () => {
+describe("Node's internal APIs", () => {
   it("tell a timer's duration, and whether it repeats or is over", () => {
     const timer = setInterval(() => {}, 1234)
     const fields = () => ["_idleTimeout", "_repeat", "_destroyed"].map((name): unknown => Reflect.get(timer, name))
@@ -34,7 +34,7 @@ describe("Node's private parts", () => {
     request.destroy()
   })
 
-  it("show in a stack trace that a stream has called", async () => {
+  it("show whether a stream is the caller of a function", async () => {
     const found: Array<boolean> = []
     const note = (): void => void found.push(callerOf(note).isStream)
     note()

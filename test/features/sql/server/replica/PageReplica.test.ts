@@ -24,7 +24,7 @@ const logOf = (commands: ReadonlyArray<Uint8Array>) =>
   commands.map((command, i) => ({ index: i + 1, term: 1, command }))
 
 describe("a stored log of pages", () => {
-  it.effect("gives its rows and the changes for watches, although these are not packed", () =>
+  it.effect("replays to the recorded rows and changes for watches, although it stores the changes unpacked", () =>
     Effect.gen(function*() {
       const { changes, commands, people }: Recorded = JSON.parse(brotliDecompressSync(readFileSync(fixture)).toString())
       const path = yield* newPath
@@ -35,7 +35,7 @@ describe("a stored log of pages", () => {
       assert.deepEqual<unknown>(file.prepare("select id, name, age from people order by id").all(), people)
     }))
 
-  it.effect("answers outdated pages with Conflict if they were for a client of level 3", () =>
+  it.effect("answers outdated pages with Conflict if they were written for a client of feature level 3", () =>
     Effect.gen(function*() {
       const outdated = {
         _tag: "Pages",

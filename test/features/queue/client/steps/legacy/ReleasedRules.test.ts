@@ -13,7 +13,7 @@ const calls: Readonly<Record<string, Call>> = {
   "a child": (job) => job.waitForChildren("first", [{ queue: "parts", payload: 1, delay: "1 minute" }])
 }
 
-describe.each(Object.entries(calls))("a job in work that begins with %s", (_, call) => {
+describe.each(Object.entries(calls))("a job of queue.work that begins with %s", (_, call) => {
   it("is delayed without running its catch, until a workflow takes it", async () => {
     const { advance, jobs, seen, titan } = await start()
     void titan.queue("parts").work(() => {})
@@ -60,7 +60,7 @@ describe.each(Object.entries(calls))("a job in work that begins with %s", (_, ca
   })
 })
 
-it("a job in work fails in the end, and never completes without a step that it hasn't awaited", async () => {
+it("a job of queue.work fails in the end, and never completes without a step that it hasn't awaited", async () => {
   const { advance, jobs, seen } = await start()
   void jobs.work((_, job) => void job.step("mail", () => seen.push("mail")))
   await jobs.add(1, { id: "a", keep: "1 day" })
