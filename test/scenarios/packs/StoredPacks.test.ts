@@ -8,8 +8,11 @@ import { type Entry, noop } from "../../../src/domain/Entry.ts"
 import * as ArchiveMemory from "../../../src/features/archive/places/ArchiveMemory.ts"
 import * as ArchiveReader from "../../../src/features/archive/reading/ArchiveReader.ts"
 import * as LostQuorum from "../../../src/layers/storage/backups/LostQuorum.ts"
+import * as MachineFile from "../../../src/layers/storage/MachineFile.ts"
+import * as Inspection from "../../../src/layers/storage/wal/Inspection.ts"
 import * as MachineHistory from "../../../src/server/MachineHistory.ts"
 import * as Packs from "../../../src/services/machine/interface/Packs.ts"
+import * as Checksums from "../../../src/services/node/checksums/Checksums.ts"
 import { connect } from "../../../src/testing/cluster/Connection.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
 import * as Titan from "../../cli/titan.ts"
@@ -51,6 +54,19 @@ describe("the data directory in the fixture packs-1", () => {
       assert.deepStrictEqual(yield* totalsIn({ ...source, from: index }), [37, 77])
       const { stdout } = yield* Titan.runHere(["inspect", "log", source.directory])
       assert.match(stdout, RegExp(`a pack of ${index - 1}: .*; ${index}: .*; ${index + 1}: `))
+    }))
+
+  it.live("refuses a replay to a pack's command if the server has noted only a part of the pack", () =>
+    Effect.gen(function*() {
+      const source = { directory: yield* copyOf("packs-1"), alone: true }
+      const { index } = at(yield* all(MachineHistory.replay(ShopLive, source)), 1)
+      const identity = (yield* Inspection.inspect(source.directory, { from: 0, to: 0 })).identity ?? assert.fail()
+      const bytes = yield* MachineFile.read(source.directory, identity, "checksums")
+      const noted = Checksums.notes.decode(bytes ?? assert.fail())
+      const earlier = Checksums.notes.encode({ ...noted, last: { ...noted.last, index } })
+      yield* MachineFile.write(source.directory, identity, earlier, "checksums")
+      const { message } = yield* Effect.flip(totalsIn({ ...source, to: index }))
+      assert.include(message, `may lack the command of entry ${index}. Choose ${index - 2} or less`)
     }))
 })
 
