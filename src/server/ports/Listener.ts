@@ -14,7 +14,7 @@ import { type Place, placeText } from "../settings/ClusterSettings.ts"
 import type * as SettingNames from "../settings/SettingNames.ts"
 import * as LocalhostListener from "./LocalhostListener.ts"
 
-/** Answers a request that arrives before the routes are attached, so that its client retries. */
+/** Answers a request that arrives while no routes are attached, so that its client retries. */
 export const answerEarly = ({ headers }: IncomingMessage, response: ServerResponse): void => {
   response.writeHead(ErrorTable.rows.NoLeader.status, {
     "content-type": "application/json",
@@ -39,7 +39,10 @@ const handshakeTimeoutMs = 10_000
  * but doesn't require one, because only the cluster's other servers have one. `RaftHttp.ts` checks
  * the certificate on the routes that are only for servers.
  */
-const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Server => {
+export const listener = (
+  tls?: Security.ServerTls,
+  upgrades: Upgrades = ConnectionLimits.serverOptions.shouldUpgradeCallback
+): Server => {
   const limits = {
     ...ConnectionLimits.serverOptions,
     maxHeaderSize: maxHeaderSize,
@@ -59,23 +62,20 @@ const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Se
 }
 
 /**
- * Creates an HTTP server that tells clients to retry (`answerEarly`) until its routes are attached.
- * The server already listens before then, and those requests would otherwise never get an answer.
+ * Returns the layer of an HTTP server that tells clients to retry (`answerEarly`) while it has no
+ * routes. Effect's own answer to those requests has no outcome.
  */
-export const listener = (
-  tls?: Security.ServerTls,
-  upgrades: Upgrades = ConnectionLimits.serverOptions.shouldUpgradeCallback
-): Server => {
-  const server = httpServer(tls, upgrades)
-  const onNewListener = (event: string | symbol): void => {
-    if (event !== "request") return
-    server.off("newListener", onNewListener)
-    server.off("request", answerEarly)
-  }
-  server.on("request", answerEarly)
-  server.on("newListener", onNewListener)
-  return server
-}
+const answeringEarly = (make: () => Server, options: Parameters<typeof NodeHttpServer.layer>[1]) =>
+  Layer.suspend(() => {
+    const server = make()
+    // Effect adds a listener of its own, so only one that is added after its layer is the routes'.
+    let listenersWithoutRoutes = Infinity
+    server.on("request", (request, response) => {
+      if (server.listenerCount("request") <= listenersWithoutRoutes) answerEarly(request, response)
+    })
+    const count = Effect.sync(() => listenersWithoutRoutes = server.listenerCount("request"))
+    return Layer.tap(NodeHttpServer.layer(() => server, options), () => count)
+  })
 
 /** The wildcard address, which listens on all IPv6 and IPv4 addresses of a machine. */
 const everywhere = "::"
@@ -95,14 +95,14 @@ const withoutPort = (server: Server): Server =>
  * program's own HTTP servers.
  */
 export const withoutListening = (make: () => Server) =>
-  NodeHttpServer.layer(() => withoutPort(make()), { websocket: RaftHttp.websocket })
+  answeringEarly(() => withoutPort(make()), { websocket: RaftHttp.websocket })
 
 /** Listens for HTTP requests. For `localhost`, it listens on both 127.0.0.1 and ::1. */
 export const listening = ({ host, port }: Place, make: () => Server) => {
   const isLocal = LocalhostListener.isLocalhost(host)
   let server: Server | undefined
   const second = isLocal ? LocalhostListener.listenOnSecond(port, () => server) : Effect.void
-  const first = NodeHttpServer.layer(() => server = make(), {
+  const first = answeringEarly(() => server = make(), {
     // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
     ...(host === everywhere ? {} : { host: isLocal ? "127.0.0.1" : host }),
     port,
