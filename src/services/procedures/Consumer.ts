@@ -3,6 +3,7 @@
  * how far it has got. Every server starts the consumer, but only the leader delivers events to it
  * (`Delivery.ts`).
  */
+import type * as Arr from "effect/Array"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -14,7 +15,7 @@ import type { OnEachNode } from "../client/LocalNodes.ts"
 import type { RaftNode } from "../node/NodeService.ts"
 import * as KnownOptions from "../options/KnownOptions.ts"
 import type { Emitted } from "../StateMachine.ts"
-import { Delivery } from "./Delivery.ts"
+import { type DeliveredEvent, Delivery, type Receiver } from "./Delivery.ts"
 import { IsInHandler } from "./HandlerCommands.ts"
 
 /**
@@ -31,6 +32,30 @@ export interface ConsumerOptions {
    */
   readonly start: "oldest" | "now"
 }
+
+/**
+ * Options of a consumer that takes its events in batches.
+ *
+ * @category options
+ * @since 0.8.0
+ */
+export interface BatchConsumerOptions extends ConsumerOptions {
+  /**
+   * The most events in one batch. A failed batch is repeated as it is, so choose a size that the
+   * receiving system accepts even with your largest events.
+   */
+  readonly batchSize: number
+}
+
+/**
+ * Handles a batch of events, which are in the order of the log.
+ *
+ * @category models
+ * @since 0.8.0
+ */
+export type BatchHandler<E, R> = (
+  batch: Arr.NonEmptyReadonlyArray<DeliveredEvent<E>>
+) => Effect.Effect<unknown, unknown, R>
 
 /**
  * Handles one event. `index` is the log index of the command, which several events can share. A
@@ -66,16 +91,42 @@ export interface Host {
 
 export interface Consumer<R> extends ConsumerOptions {
   readonly name: string
-  readonly handler: HandlerWithId<unknown, R>
+  readonly receiver: Receiver<R>
 }
 
-export const check = (name: string, options: ConsumerOptions, handler: unknown): void => {
+const check = (name: string, options: ConsumerOptions, handler: unknown): void => {
   if (!isNodeId(name)) throw new TypeError(`the name of a consumer needs ${nodeIdRule}`)
   const { start } = propertiesOf(options)
   if ((start !== "oldest" && start !== "now") || typeof handler !== "function") {
     throw new TypeError(`the consumer ${name} needs the option start, "oldest" or "now", and then its handler`)
   }
+}
+
+/** Returns a consumer that takes one event at a time. Throws if an argument is invalid. */
+export const ofEvents = <R>(
+  name: string,
+  options: ConsumerOptions,
+  handler: HandlerWithId<unknown, R>
+): Consumer<R> => {
+  check(name, options, handler)
+  if ("batchSize" in options) throw new TypeError(`the consumer ${name} has a batchSize, so use layerBatchConsumer`)
   KnownOptions.check(options, { start: true }, "a consumer")
+  return { name, start: options.start, receiver: { handler } }
+}
+
+/** Returns a consumer that takes batches. Throws if an argument is invalid. */
+export const ofBatches = <R>(
+  name: string,
+  options: BatchConsumerOptions,
+  handler: BatchHandler<unknown, R>
+): Consumer<R> => {
+  check(name, options, handler)
+  KnownOptions.check(options, { start: true, batchSize: true }, "a consumer")
+  const { batchSize, start } = options
+  if (!Number.isSafeInteger(batchSize) || batchSize < 1) {
+    throw new TypeError(`the consumer ${name} needs the option batchSize, a whole number of at least 1, such as 1000`)
+  }
+  return { name, start, receiver: { batchSize, handler } }
 }
 
 /**
@@ -94,7 +145,7 @@ const running = new WeakMap<OnEachNode, Set<string>>()
 
 const serve = Effect.fnUntraced(function*<R>(
   { events, machine, version }: Host,
-  { handler, name, start }: Consumer<R>,
+  { name, receiver, start }: Consumer<R>,
   node: Node
 ): Effect.fn.Return<never, never, R | Scope.Scope> {
   const hosted = node.hosted?.find((one) => one.name === (machine ?? ""))
@@ -109,7 +160,7 @@ const serve = Effect.fnUntraced(function*<R>(
   const parts = {
     consumer,
     hooks,
-    handler,
+    receiver,
     events: (after: LogIndex) => events(node, after),
     propose: (entry: Uint8Array) => node.propose(hosted.addressed(entry)),
     clock: yield* Clock.Clock

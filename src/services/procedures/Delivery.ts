@@ -4,6 +4,7 @@
  * through the log. This module calls the local node directly instead of using a client. So it needs
  * no token, and it can't store a position any more once this server has lost the leadership.
  */
+import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -23,10 +24,41 @@ import { monotonicMs } from "../time/MonotonicClock.ts"
 
 type Progress = ConsumerEntries.Progress
 
+/**
+ * One event of a batch. `id` is the same in every repetition, and no other event has it. `index` is
+ * the log index of the command, which several events can share.
+ *
+ * @category models
+ * @since 0.8.0
+ */
+export interface DeliveredEvent<E> {
+  readonly event: E
+  readonly id: string
+  readonly index: LogIndex
+}
+
+type Work<R> = Effect.Effect<unknown, unknown, R>
+
+/** The program's handler, which takes either one event at a time or a batch. */
+export type Receiver<R> =
+  | { readonly handler: (event: unknown, at: { index: LogIndex; id: string }) => Work<R> }
+  | {
+    readonly batchSize: number
+    readonly handler: (batch: Arr.NonEmptyReadonlyArray<DeliveredEvent<unknown>>) => Work<R>
+  }
+
+interface Pending {
+  readonly delivered: DeliveredEvent<unknown>
+  /** The number of its entry's events that are handled once this one is. */
+  readonly count: number
+  /** True for the last event of an entry. */
+  readonly isLast: boolean
+}
+
 export interface Parts<R> {
   readonly consumer: LocalConsumer
   readonly hooks: Hooks
-  readonly handler: (event: unknown, at: { index: LogIndex; id: string }) => Effect.Effect<unknown, unknown, R>
+  readonly receiver: Receiver<R>
   readonly events: (after: LogIndex) => Stream.Stream<Emitted<unknown>, unknown>
   readonly propose: (
     entry: Uint8Array
@@ -133,15 +165,15 @@ export class Delivery<R> {
     })
   }
 
-  #attempt(event: unknown, index: LogIndex, id: string): Effect.Effect<unknown, unknown, R> {
+  #attempt(callHandler: () => Work<R>): Work<R> {
     this.#attempts++
     this.#busy.openUnsafe()
-    const work = this.#parts.handler(event, { index, id })
+    const work = callHandler()
     if (Effect.isEffect(work)) return Effect.scoped(work)
     throw new TypeError("the handler of a consumer must return an Effect; wrap a promise in Effect.tryPromise")
   }
 
-  #onHandled(index: LogIndex, count: number, isLast: boolean): void {
+  #onHandled({ count, delivered: { index }, isLast }: Pending): void {
     const { hasBegun, position } = this.#progress
     this.#busy.closeUnsafe()
     this.#note(
@@ -164,21 +196,49 @@ export class Delivery<R> {
     })
   }
 
-  readonly #handle = ({ events, index }: Emitted<unknown>): Effect.Effect<unknown, never, R> => {
+  #pendingOf({ events, index }: Emitted<unknown>): ReadonlyArray<Pending> {
     const { within } = this.#progress
     // If some of this entry's events were handled already, resume after them, but no later than at
     // the last one. The stored count of handled events can be too high, because during a deployment
     // the former leader's program may have emitted more events for the same entry.
     const first = within?.index === index ? Math.min(within.count, events.length - 1) : 0
-    const from = (place: number): Effect.Effect<unknown, never, R> => {
-      const id = this.#parts.hooks.consumers.idOf(index, place)
-      return Effect.flatMap(this.#untilDone(() => this.#attempt(events[place], index, id)), () => {
-        const isLast = place + 1 >= events.length
-        this.#onHandled(index, place + 1, isLast)
-        return isLast ? this.#pace() : Effect.flatMap(this.#pace(), () => from(place + 1))
+    const pending: Array<Pending> = []
+    for (let place = first; place < events.length; place++) {
+      const delivered = { event: events[place], id: this.#parts.hooks.consumers.idOf(index, place), index }
+      pending.push({ delivered, count: place + 1, isLast: place + 1 === events.length })
+    }
+    return pending
+  }
+
+  /** Calls the handler until it succeeds, and then moves the position past `batch`. */
+  #handle(batch: Arr.NonEmptyReadonlyArray<Pending>, callHandler: () => Work<R>): Effect.Effect<unknown, never, R> {
+    return Effect.flatMap(this.#untilDone(() => this.#attempt(callHandler)), () => {
+      for (const pending of batch) this.#onHandled(pending)
+      return this.#pace()
+    })
+  }
+
+  #handleAfter(position: LogIndex): Effect.Effect<void, unknown, R> {
+    const { events, receiver } = this.#parts
+    const all = events(position).pipe(
+      Stream.chunks,
+      Stream.flatMap((entries) => Stream.fromArray(entries.flatMap((entry) => this.#pendingOf(entry))))
+    )
+    if (!("batchSize" in receiver)) {
+      const { handler } = receiver
+      return Stream.runForEach(all, (pending) => {
+        const { event, id, index } = pending.delivered
+        return this.#handle([pending], () => handler(event, { index, id }))
       })
     }
-    return from(first)
+    const { batchSize, handler } = receiver
+    // The buffer fills while the handler runs. So batches grow with the load, and no event waits
+    // for a batch to fill.
+    return Stream.buffer(all, { capacity: batchSize }).pipe(
+      Stream.chunks,
+      Stream.flatMap((ready) => Stream.fromArray(Arr.chunksOf(ready, batchSize))),
+      Stream.runForEach((batch) => this.#handle(batch, () => handler(Arr.map(batch, ({ delivered }) => delivered))))
+    )
   }
 
   /** Waits while `mustWait` returns true, and logs the reason from time to time. */
@@ -209,7 +269,7 @@ export class Delivery<R> {
   }
 
   #deliverAfter(position: LogIndex): Effect.Effect<void, unknown, R> {
-    return Effect.catch(Stream.runForEach(this.#parts.events(position), this.#handle), (error) => {
+    return Effect.catch(this.#handleAfter(position), (error) => {
       if (!(error instanceof Compacted) || error.revision <= position) return Effect.fail(error)
       const { revision } = error
       return revision <= this.#optionalUpTo
@@ -233,7 +293,8 @@ export class Delivery<R> {
     const attempt = this.#attempts
     yield* Effect.sleep(hangingMs)
     if (this.#attempts !== attempt || !this.#busy.isOpen()) return
-    const error = `the handler has not finished one event for over ${hangingMs / 1000} s; give it a time limit`
+    const unit = "batchSize" in this.#parts.receiver ? "batch" : "event"
+    const error = `the handler has not finished one ${unit} for over ${hangingMs / 1000} s; give it a time limit`
     this.#note({ ...this.#progress, error })
     yield* Effect.logWarning(error)
   }))
