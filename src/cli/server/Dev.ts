@@ -260,7 +260,9 @@ const welcome = (
 export const restart = (args: ReadonlyArray<string>, environment: NodeJS.ProcessEnv): string => {
   const serveAt = args.indexOf("serve")
   const words = args.slice(serveAt).filter((word) => word !== stopWithParent).map(shellWord)
-  return [asTyped(args.slice(0, serveAt), environment), ...words].join(" ")
+  const line = [asTyped(args.slice(0, serveAt), environment), ...words].join(" ")
+  // `npx` finds Titan only in the package's folder, which npm may have changed to.
+  return (environment["INIT_CWD"] ?? process.cwd()) === process.cwd() ? line : DevProgram.inThisFolder(line)
 }
 
 /** Reports each server that ends and keeps the others running. Fails when all have ended. */
@@ -370,6 +372,7 @@ export const command = Command.make("dev", {
     yield* lockDirectory(resolve(directory))
     yield* checkPorts(directory, members)
     if (fresh) yield* DevData.clear(resolve(directory))
+    yield* DevData.checkServers(resolve(directory), members.map(({ id }) => id))
     const isOwnData = yield* DevData.claim(resolve(directory), members)
     const shared = { directory, members, semiSpace, values }
     const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))

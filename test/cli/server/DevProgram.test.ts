@@ -1,8 +1,10 @@
 /** @module-tag slow */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { execSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
+import { tmpdir } from "node:os"
+import { delimiter, dirname, join } from "node:path"
 import * as Titan from "../titan.ts"
 
 /** A program that counts its starts in a field of the state. */
@@ -143,4 +145,31 @@ describe.skipIf(process.platform !== "linux")("titan dev with a program", () => 
       }),
     { timeout: 120_000 }
   )
+
+  it.live("prints the address of an app only once it listens", () =>
+    Effect.gen(function*() {
+      const listen = `process.on("SIGUSR2", () => createServer().listen(process.env.PORT, "127.0.0.1").unref())`
+      const { cwd, dev, port } = yield* project(`import { createServer } from "node:http"\n${listen}${counter("a")}`)
+      const running = yield* dev(["--nodes", "1"])
+      assert.notInclude(yield* running.printed(/The cluster runs[^]*Dashboard/), "app http")
+      process.kill(Number(readFileSync(join(cwd, ".titan/n1.pid"), "utf8")), "SIGUSR2")
+      yield* running.printed(new RegExp(`n1  app http://127.0.0.1:${port + 1}`))
+      yield* interrupt(running)
+    }))
+
+  it.live("offers a command that starts a copy again in any folder, and without npm's PATH", () =>
+    Effect.gen(function*() {
+      const { cwd, port } = yield* project("")
+      const tools = join(cwd, "node_modules/.bin")
+      mkdirSync(tools)
+      writeFileSync(join(cwd, "name.txt"), "shop")
+      const tool = `#!/bin/sh\necho "$(cat name.txt) $TITAN_ID"\n[ $TITAN_ID = n1 ] || sleep 600\n`
+      writeFileSync(join(tools, "tool"), tool, { mode: 0o755 })
+      const env = { PATH: `${tools}${delimiter}${process.env["PATH"]}` }
+      const running = yield* Titan.start(["dev", "--port", String(port), "--", "tool"], { cwd, env })
+      const offer = /on its own:\n(.*)\n/
+      const [, line = ""] = offer.exec(yield* running.printed(offer)) ?? []
+      assert.strictEqual(execSync(line, { cwd: tmpdir(), encoding: "utf8" }), "shop n1\n")
+      yield* interrupt(running)
+    }))
 })
