@@ -16,6 +16,8 @@ const maxBytes = 16 * 1024
 const HttpLive = NodeHttpServer.layerConfig(createServer, {
   host: Config.String("HOST").pipe(Config.withDefault("127.0.0.1")),
   port: Config.Port("PORT").pipe(Config.withDefault(8080)),
+  // Busy clients keep their connections open, so a stop under load takes all of this time.
+  gracefulShutdownTimeout: Config.succeed("3 seconds"),
   websocket: Config.succeed({ maxPayload: maxBytes })
 })
 

@@ -73,7 +73,7 @@ export const text = (sources: Sources = {}): Effect.Effect<string, never, RaftNo
  * const served = <E, R>(node: Layer.Layer<RaftNode.RaftNode, E, R>) =>
  *   HttpRouter.serve(Metrics.layer()).pipe(
  *     Layer.provide(node),
- *     Layer.provide(NodeHttpServer.layer(createServer, { port: 9100 }))
+ *     Layer.provide(NodeHttpServer.layer(createServer, { port: 9100, gracefulShutdownTimeout: "1 second" }))
  *   )
  * ```
  *
