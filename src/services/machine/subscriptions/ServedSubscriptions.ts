@@ -7,6 +7,8 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { areSame } from "../../../support/Bytes.ts"
+import { SubscriptionFailed } from "../../errors/RaftErrors.ts"
+import * as Reply from "../encoding/Reply.ts"
 import { type Message, messages, type Request, requestIn } from "../encoding/SubscriptionMessages.ts"
 import type { SubscriptionContext } from "../interface/Extensions.ts"
 import type { Service } from "../interface/MachineService.ts"
@@ -30,8 +32,7 @@ interface Parts {
 
 type WatchRequest = Extract<Request, { readonly _tag: "Watch" }>
 
-const opened = (later: Stream.Stream<Message>): Stream.Stream<Message> =>
-  Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later)
+type Answers = Stream.Stream<Message, SubscriptionFailed>
 
 const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Message> => {
   const cursor = new EventCursor(history, after)
@@ -42,23 +43,35 @@ const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Mess
       yield* history.passed(cursor.position)
     }
   })
-  return Stream.fromEffectRepeat(next).pipe(
+  // The client waits for a first message, and the first event may take days.
+  return Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), Stream.fromEffectRepeat(next)).pipe(
     Stream.takeUntil(({ _tag }) => _tag === "Compacted"),
-    opened,
     Stream.onStart(Effect.sync(() => history.beforeDrop.add(cursor.keep))),
     Stream.ensuring(Effect.sync(() => history.beforeDrop.delete(cursor.keep)))
   )
 }
 
-/** Emits the first reply, and each later one that differs from the one before. */
+const unknownQuery = (): SubscriptionFailed =>
+  new SubscriptionFailed({
+    reason: "Unsupported",
+    message: "this server's state machine cannot read the query; give the client and the servers the same schemas. "
+      + "If a later version of the machine adds the query, try again after the switch"
+  })
+
+/**
+ * Emits the first reply, and each later one that differs from the one before. If this server can't
+ * read the query, the watch fails before its first message. The client then tries the other
+ * servers, which may have a later release.
+ */
 const answers = (
   watch: Pick<WatchSweeps.Watch, "position" | "sent">,
   next: Effect.Effect<Uint8Array | undefined>
-): Stream.Stream<Message> =>
+): Answers =>
   Stream.fromEffectRepeat(Effect.gen(function*() {
     for (;;) {
       const reply = yield* next
       if (reply === undefined || (watch.sent !== undefined && areSame(watch.sent, reply))) continue
+      if (watch.sent === undefined && Reply.isUnreadable(reply)) return yield* unknownQuery()
       watch.sent = reply
       return { _tag: "Answer", reply, index: watch.position } satisfies Message
     }
@@ -118,7 +131,7 @@ const watched = (
   parts: Parts,
   request: WatchRequest,
   { query = parts.query }: SubscriptionContext
-): Stream.Stream<Message> =>
+): Answers =>
   request.isExact || !PromptQueries.isPrompt(query)
     ? ownAnswers(parts, request, query)
     : sharedAnswers(parts, request, query)
@@ -141,7 +154,7 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
           "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
         )
       }
-      const all = request._tag === "Events" ? events(parts, request.after) : opened(watched(parts, request, context))
+      const all: Answers = request._tag === "Events" ? events(parts, request.after) : watched(parts, request, context)
       return Stream.map(all, messages.encode)
     })
 }

@@ -168,6 +168,18 @@ const messagesOf = <X, E>(
   })
 }
 
+/**
+ * Explains why no server can read a query. Its reply to a plain read names the server's schemas, so
+ * the client then finds a conflict with its own, if there is one.
+ */
+const explained = <X>({ read }: Connection<X>, query: Uint8Array, error: X | Failure): Effect.Effect<X | Failure> =>
+  error instanceof SubscriptionFailed && error.reason === "Unsupported"
+    ? Effect.match(read(query), {
+      onFailure: (cause) => cause instanceof Reply.Malformed ? cause : error,
+      onSuccess: () => error
+    })
+    : Effect.succeed(error)
+
 const answers = <Q, A, E, X>(
   parts: Parts<Q, A, E, X>,
   value: Q,
@@ -177,7 +189,11 @@ const answers = <Q, A, E, X>(
   if (query instanceof Reply.Malformed) return Stream.fail(query)
   let last: Uint8Array | undefined
   const request = (from: LogIndex): Effect.Effect<Request> => Effect.succeed({ _tag: "Watch", query, from, isExact })
-  return Stream.flatMap(messagesOf(parts, request, isExact), (message) => {
+  const received = Stream.catch(
+    messagesOf(parts, request, isExact),
+    (error) => Stream.unwrap(Effect.map(explained(parts, query, error), Stream.fail))
+  )
+  return Stream.flatMap(received, (message) => {
     if (message._tag !== "Answer") return Stream.empty
     const { index: position, reply } = message
     if (last !== undefined && areSame(last, reply)) return Stream.empty

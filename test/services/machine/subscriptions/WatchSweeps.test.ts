@@ -5,6 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
 import * as PromptQueries from "../../../../src/services/machine/interface/PromptQueries.ts"
 import { EventHistory } from "../../../../src/services/machine/subscriptions/EventHistory.ts"
@@ -27,7 +28,7 @@ const machineOf = Effect.fnUntraced(
       history,
       PromptQueries.make(([id]) => {
         asked++
-        return answer(history.index, id)
+        return Effect.mapEager(answer(history.index, id), Reply.success)
       })
     )
     const open = Effect.fnUntraced(
@@ -37,7 +38,7 @@ const machineOf = Effect.fnUntraced(
         const fiber = yield* Stream.runForEach(subscribe(request, { clusterId: "" }), (bytes) => {
           const message = messages.decode(bytes)
           if (message._tag !== "Answer") return Effect.void
-          seen.push(...message.reply)
+          seen.push(...message.reply.subarray(1))
           return taking
         }).pipe(Effect.provideService(Clock.Clock, own), Effect.forkScoped)
         return { seen, fiber }
