@@ -5,18 +5,16 @@
  * are kept for retries, by session or by idempotency key.
  */
 import * as Effect from "effect/Effect"
-import * as Equal from "effect/Equal"
-import * as Result from "effect/Result"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import type { Sessions } from "../../domain/Session.ts"
 import { fingerprintAt, idAt, isKeyed } from "../../services/machine/encoding/KeyEntries.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
-import type { Codec } from "../../services/machine/encoding/ValueCodec.ts"
 import * as Packs from "../../services/machine/interface/Packs.ts"
 import type { Committed } from "../../services/machine/interface/Requests.ts"
 import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
 import type { EventHistory } from "../../services/machine/subscriptions/EventHistory.ts"
 import type { Run } from "../../services/machine/typed/CommandRunner.ts"
+import { comparable, type Sorter } from "../../services/machine/typed/OutcomeForms.ts"
 import type { RunningVersion } from "../../services/machine/versions/RunningVersion.ts"
 import * as Checksums from "../../services/node/checksums/Checksums.ts"
 import { StateHashes } from "../../services/node/comparisons/StateHashes.ts"
@@ -67,18 +65,13 @@ export class Verified {
   }
 }
 
-/**
- * Compares two encoded values. Equal values can have different bytes, after a compatible change of
- * the schema or with another order in a `HashMap`.
- */
-const areEqual = (codec: Codec<unknown> | undefined, a: Uint8Array, b: Uint8Array): boolean =>
-  areSame(a, b) ||
-  (codec !== undefined &&
-    Result.getOrElse(Result.try(() => Equal.equals(codec.decode(a), codec.decode(b))), () => false))
+/** Compares two encoded values. Equal values can have different bytes (`OutcomeForms.ts`). */
+const areEqual = (sort: Sorter, a: Uint8Array, b: Uint8Array): boolean =>
+  areSame(a, b) || areSame(comparable(sort, a), comparable(sort, b))
 
 /** Compares two replies. It ignores the text of an exception, which depends on Node's version. */
-const isSameReply = (codec: Codec<unknown>, a: Uint8Array, b: Uint8Array): boolean =>
-  a[0] === b[0] && (a[0] !== Reply.understood || areEqual(codec, a.subarray(1), b.subarray(1)))
+const isSameReply = (sort: Sorter, a: Uint8Array, b: Uint8Array): boolean =>
+  a[0] === b[0] && (a[0] !== Reply.understood || areEqual(sort, a.subarray(1), b.subarray(1)))
 
 function* emittedAfter(history: EventHistory, position: LogIndex) {
   for (let some = history.after(position); some.length > 0; some = history.after(some.at(-1)?.index ?? Infinity)) {
@@ -164,7 +157,7 @@ export class Verifier {
     const kept = this.#kept
     if (kept === undefined || run === undefined || run.isTimer || !isComparable) return
     const compare = (name: string, reply: Uint8Array | undefined): void => {
-      if (reply) kept.compared.set(name, { index, isSame: isSameReply(current.lenient.result, reply, run.reply) })
+      if (reply) kept.compared.set(name, { index, isSame: isSameReply(current.sorters.result, reply, run.reply) })
     }
     const name = this.#numbers.get(index)
     if (name !== undefined) compare(name, kept.answers.get(name))
@@ -187,7 +180,7 @@ export class Verifier {
       const other = expected.next().value
       if (other?.index !== index) return Math.min(index, other?.index ?? index)
       const isSame = events.length === other.events.length &&
-        events.every((one, i) => areEqual(current.lenient.event, one, other.events[i] as Uint8Array))
+        events.every((one, i) => areEqual(current.sorters.event, one, other.events[i] as Uint8Array))
       if (!isSame) return index
     }
     return expected.next().value?.index

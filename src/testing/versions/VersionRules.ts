@@ -21,10 +21,16 @@ import { UnknownParts } from "../../services/machine/encoding/UnknownParts.ts"
 import { type Codec, codec } from "../../services/machine/encoding/ValueCodec.ts"
 import { conversionFor } from "../../services/machine/guards/UpgradeAdvice.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
-import { isJsonText, unorderedJson } from "../../services/machine/state/StateContent.ts"
 import { encodingOf, lossCheck } from "../../services/machine/subscriptions/EventHistory.ts"
 import { commandConverter } from "../../services/machine/typed/Contract.ts"
 import type { Definition } from "../../services/machine/typed/Definition.ts"
+import {
+  comparable,
+  type Sorter,
+  sorterOf,
+  type Sorters,
+  sortersOf
+} from "../../services/machine/typed/OutcomeForms.ts"
 import { entriesOf } from "../../services/machine/typed/Timers.ts"
 import { calling } from "../../services/machine/versions/VersionConversion.ts"
 import { attempted } from "../history/Replay.ts"
@@ -137,31 +143,42 @@ export const editIn = ({ next, previous }: Twins): Violation | undefined => {
 
 const stateText = ({ content }: Definition, state: unknown): string => hexadecimal(content.encode(state, unordered))
 
+interface Encodings extends Sorters {
+  readonly command: Sorter
+  readonly events: Codec<unknown> | undefined
+}
+
+/** Building a codec or a sorter takes far longer than using it. */
+const encodings = new WeakMap<Definition, Encodings>()
+
+const encodingsOf = (definition: Definition): Encodings => {
+  const known = encodings.get(definition)
+  if (known !== undefined) return known
+  const { codecs, schemas } = definition
+  const events = schemas.event && codec(schemas.event)
+  const command = sorterOf(schemas, "command", codecs.command)
+  const made = { ...sortersOf(schemas, { result: codecs.result, event: events }), command, events }
+  encodings.set(definition, made)
+  return made
+}
+
+const text = (sort: Sorter, bytes: Uint8Array): string => hexadecimal(comparable(sort, bytes))
+
 /**
  * Returns an outcome as text for comparison. Two outcomes have the same text if the next program
  * sees no difference between them.
  */
 const textOf = (twins: Twins, side: keyof Twins, outcome: Outcome): string => {
-  const { codecs, schemas } = twins[side]
-  const { event } = twins.previous.schemas
-  const text = (value: unknown, bytes: Uint8Array): string =>
-    hexadecimal(isJsonText(schemas.state) ? unorderedJson(value) : bytes)
-  const timers = Array.from(
-    entriesOf(outcome.timers ?? {}),
-    (
-      [name, timer]
-    ) => [
-      name,
-      timer &&
-      [timer.atMs, text(timer.command, rewritten(twins.next.codecs.command, codecs.command.encode(timer.command)))]
-    ]
-  )
-  const encodeEvent = event && schemas.event && codec(schemas.event).encode
+  const { codecs } = twins[side]
+  const { event, events, result } = encodingsOf(twins[side])
+  const commandText = (command: unknown): string =>
+    text(encodingsOf(twins.next).command, rewritten(twins.next.codecs.command, codecs.command.encode(command)))
+  const timers = entriesOf(outcome.timers ?? {})
   return JSON.stringify([
     stateText(twins.next, restored({ ...twins, previous: twins[side] }, outcome.state)),
-    hexadecimal(codecs.result.encode(outcome.result)),
-    encodeEvent && (outcome.events ?? []).map((one) => text(one, encodeEvent(one))),
-    timers.filter(([, timer]) => timer !== undefined)
+    text(result, codecs.result.encode(outcome.result)),
+    twins.previous.schemas.event && events && (outcome.events ?? []).map((one) => text(event, events.encode(one))),
+    timers.map(([name, timer]) => [name, timer && [timer.atMs, commandText(timer.command)]])
   ])
 }
 

@@ -14,10 +14,6 @@ import * as Stream from "effect/Stream"
 import { areSame } from "../../../support/Bytes.ts"
 import type * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { framed, Incoming } from "../../snapshot-content/ContentFrames.ts"
-import * as SchemaChanges from "./SchemaChanges.ts"
-import type { SchemaLayout } from "./SchemaLayout.ts"
-import { isSame } from "./SchemaNotes.ts"
-import type { Codec } from "./ValueCodec.ts"
 
 /** Data that a machine keeps beside its state, such as its timers or its events. */
 export interface Part {
@@ -62,33 +58,6 @@ export function* inGroups<A>(items: Iterable<A>, sizeOf: (item: A) => number): G
     bytes = 0
   }
   if (group.length > 0) yield group
-}
-
-/**
- * Returns a function that copies a stored value, as this program would encode it. The function
- * throws if the present schema would refuse or change the value.
- */
-export const rewriter = <A>(
-  stored: SchemaLayout,
-  present: SchemaLayout,
-  { decode, encode }: Codec<A>,
-  what: string
-): (bytes: Uint8Array) => Uint8Array => {
-  if (isSame(stored, present)) return (bytes) => new Uint8Array(bytes)
-  const { lost, misread } = SchemaChanges.between(stored, present, "value")
-  return (bytes) => {
-    if (misread !== undefined) throw new Error(`${what} would be misread: ${misread}`)
-    let again: Uint8Array
-    try {
-      again = encode(decode(bytes))
-    } catch (cause) {
-      throw new Error(`${what} cannot be read: ${String(cause)}`, { cause })
-    }
-    if (lost !== undefined && again.length < bytes.length) {
-      throw new Error(`${what} would be read only in part: ${lost}`)
-    }
-    return again
-  }
 }
 
 function* frames(

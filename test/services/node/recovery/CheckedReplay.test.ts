@@ -46,6 +46,36 @@ const machineOf = ({ next, ...rules }: Program) =>
 /** Lets simulated time pass. */
 const simulated = (test: () => Effect.fn.Return<void, unknown>) => inCluster({ size: 1 }, test)
 
+it.effect(
+  "after a crash, a field of a result may be undefined instead of absent, but may have no value",
+  simulated(function*() {
+    const disk = StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" })
+    const storage = Layer.provide(notingIn(new Map()), StorageMemory.layer({ disk }))
+    const restart = (result: { readonly note?: string | undefined }) => {
+      const machine = StateMachine.make({
+        command: Schema.Int,
+        result: Schema.Struct({ note: Schema.optional(Schema.String) }),
+        query: Schema.Void,
+        answer: Schema.Int,
+        state: Schema.Int,
+        initial: 0,
+        apply: (sum, add) => ({ state: sum + add, result }),
+        respond: (sum) => sum
+      })
+      return serving(storage, machine.layer, (client) =>
+        Effect.gen(function*() {
+          yield* Effect.sleep(3000)
+          yield* machine.on(client).propose(1)
+          yield* Effect.sleep(3000)
+          return String(yield* machine.on(client).read())
+        })).pipe(Effect.provideService(IsPlanned, false), Effect.catch(({ message }) => Effect.succeed(message)))
+    }
+    yield* restart({})
+    assert.match(yield* restart({ note: "" }), /computes different results/)
+    assert.strictEqual(yield* restart({ note: undefined }), "2")
+  })
+)
+
 describe.each([undefined, "ledger"])("after a crash of a machine with the name %s", (name) => {
   const layerOf = (rules: Program) =>
     name === undefined ? machineOf(rules).layer : KeyValueStore.layerWithMachines({ [name]: machineOf(rules) })
