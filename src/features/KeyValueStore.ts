@@ -115,8 +115,8 @@ export const layerWithLimits = (limits: Limits): Layer.Layer<StateMachine> => la
  *
  * The store and the machines share one log and one snapshot. A program reaches a machine by its
  * name: `Orders.on(client, "orders")`. A new machine takes commands once every member of the
- * cluster has it. It then stays part of the cluster: a server whose program lacks it refuses to
- * start.
+ * cluster has it. It then stays part of the cluster until `titan machine drop` removes it. Until
+ * then, a server whose program lacks it refuses to start.
  *
  * **Example** (A counter beside the store)
  *

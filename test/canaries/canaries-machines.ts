@@ -150,7 +150,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a snapshot leaves out the machines",
     file: "src/services/named-machines/Combined.ts",
-    find: "if (open.length === 0) return content",
+    find: "if (open.length + dropped.length === 0) return content",
     replace: "if (open.length >= 0) return content",
     caughtBy: "simulation",
     clients: "machines",
@@ -275,5 +275,38 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/Table.test.ts"],
     property: /keep their own rows/
+  },
+  {
+    id: "DM1",
+    rule: "machines",
+    bug: "a snapshot forgets the dropped machines",
+    file: "src/services/named-machines/Combined.ts",
+    find: "for (const machine of dropped) parts.dropped.add(machine)",
+    replace: "void dropped",
+    caughtBy: "tests",
+    tests: ["test/services/named-machines/DroppedMachines.test.ts"],
+    property: /neither program opens it again/
+  },
+  {
+    id: "DM2",
+    rule: "machines",
+    bug: "an opening that follows a drop brings the machine back",
+    file: "src/services/named-machines/NamedMachine.ts",
+    find: "if (this.isDropped) return\n",
+    replace: "\n",
+    caughtBy: "tests",
+    tests: ["test/services/named-machines/DroppedMachines.test.ts"],
+    property: /ignores an opening/
+  },
+  {
+    id: "DM3",
+    rule: "machines",
+    bug: "any writer may drop a machine",
+    file: "src/services/named-machines/Combined.ts",
+    find: "=== undefined ? undefined : \"admin\"",
+    replace: "=== undefined ? undefined : \"write\"",
+    caughtBy: "tests",
+    tests: ["test/cli/machine/Drop.test.ts"],
+    property: /only an administrator/
   }
 ]

@@ -20,6 +20,7 @@ const codes: ReadonlyArray<readonly [code: number, command: string]> = [
   [4, "watch a"],
   [4, "member list"],
   [4, "member replace n1 n2"],
+  [4, "machine drop shop --yes"],
   [4, "machine drop-consumer shop mail"],
   [4, "transfer-leader"],
   [4, "snapshot take"]

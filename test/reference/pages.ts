@@ -295,7 +295,9 @@ export const commandsPage = Effect.gen(function*() {
 
 ${table(["code", "meaning"], codes.map(([exitCode, meaning]) => [String(exitCode), meaning]))}
 
-\`machine call\` prints [a procedure's result](http.md#machines) as JSON, or its typed failure with code 3. It never repeats a command whose outcome is unknown. With code 2, nothing was done. A command ends with 1 if no server accepts its token, or if it trusts no server's certificate. \`status\`, \`watch\`, \`member list\`, \`member replace\`, \`machine drop-consumer\`, \`transfer-leader\` and \`snapshot take\` end with 4 then, because they try every server and report that none answers.
+\`machine call\` prints [a procedure's result](http.md#machines) as JSON, or its typed failure with code 3. It never repeats a command whose outcome is unknown. With code 2, nothing was done. A command ends with 1 if no server accepts its token, or if it trusts no server's certificate. \`status\`, \`watch\`, \`member list\`, \`member replace\`, \`machine drop\`, \`machine drop-consumer\`, \`transfer-leader\` and \`snapshot take\` end with 4 then, because they try every server and report that none answers.
+
+\`machine drop NAME --yes\` [removes a machine](../change-machines.md#remove-a-machine), and waits up to \`--timeout-ms\` until every member can start without it. It ends with 3 if the drop is refused, and with 1 if the machine is dropped but a member still needs it. It is safe to repeat.
 
 \`titan lock\` and \`titan elect\` return the exit code of the command that they run, and 128 plus the number of the signal that ended it. If a signal ends \`titan elect\`, \`titan cron\` or \`titan queue work\`, alone or together with the command, they end with 0. Except for 1 and 2, their own exit codes differ from the above, so that scripts can tell them apart:
 

@@ -10,6 +10,7 @@ import { isNew } from "../../layers/kv/full-path/Messages.ts"
 import type { Compare, Keys, Operation } from "../../layers/kv/full-path/Operations.ts"
 import { unwrap } from "../../layers/kv/rights/Scope.ts"
 import { valueText } from "../../server/api/sql/SqlJson.ts"
+import * as DropEntries from "../../services/machine/encoding/DropEntries.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { base64 } from "../Client.ts"
@@ -201,6 +202,11 @@ const describeNamed = (bytes: Uint8Array): Described => {
       json: { _tag: "OpenMachine", machine: name, level },
       text: `open machine ${JSON.stringify(name)} at level ${level}`
     }
+  }
+  const dropped = DropEntries.machineIn(bytes)
+  if (dropped !== undefined) {
+    const text = dropped === "" ? "refused drop of a machine" : `drop machine ${JSON.stringify(dropped)}`
+    return { json: { _tag: "DropMachine", machine: dropped }, text }
   }
   const { name, request } = NamedRequests.decode(bytes)
   if (request.length === 0) throw new RangeError("the command ends within the name of its machine")

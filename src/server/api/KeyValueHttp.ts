@@ -189,6 +189,10 @@ const machines = (options: Urls & Pick<Options, "tokens">) =>
           const described = Effect.flatMap(routes, ({ describe }) => describe(callerOf(request), params.name))
           return answerErrors(options, request)(described)
         })
+        .handle("drop", ({ params, request }) => {
+          const dropped = Effect.flatMap(routes, ({ drop }) => drop(callerOf(request), nodeOf(request), params.name))
+          return answerErrors(options, request)(Effect.andThen(discardBody(request), dropped))
+        })
         .handleRaw("call", (asked) => {
           const { request } = asked
           const called = Effect.flatMap(routes, ({ call }) => call(callerOf(request), nodeOf(request), asked))

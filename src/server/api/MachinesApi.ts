@@ -61,6 +61,11 @@ export const machines = HttpApiGroup.make("machines").add(
     success: MachineDescription,
     error: [Errors.Forbidden, Errors.NotFound]
   }).annotate(OpenApi.Description, "The procedures of the running version, with the JSON that each takes and gives."),
+  HttpApiEndpoint.delete("drop", `${machinesPath}/:name`, {
+    params: { name: Schema.String },
+    success: Schema.Struct({ revision: Schema.Int.annotate({ description: "The revision of the drop." }) }),
+    error: writes
+  }).annotate(OpenApi.Description, "Deletes a machine with its data, for good. Safe to repeat. Needs the role admin."),
   HttpApiEndpoint.post("call", `${machinesPath}/:name/:procedure`, {
     params: { name: Schema.String, procedure: Schema.String },
     query: mode,

@@ -3,6 +3,7 @@
  * commands of all others.
  */
 import * as Effect from "effect/Effect"
+import * as DropEntries from "../../services/machine/encoding/DropEntries.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
 import type { Service } from "../../services/machine/interface/MachineService.ts"
@@ -15,7 +16,7 @@ const noStore = Effect.succeed(Reply.unreadable)
 /**
  * Returns a stand-in for a server's whole state machine, which consists of the key-value store and
  * the named machines. The stand-in runs only the machine `name`. It adds the name of every machine
- * that the log creates to `names`.
+ * that the log creates to `names`, and takes `name` out again if the log drops that machine.
  */
 export const besideStore = (name: string, machine: Service, names: Set<string>): Service => {
   const part = new NamedMachine(name, machine)
@@ -28,6 +29,8 @@ export const besideStore = (name: string, machine: Service, names: Set<string>):
           names.add(opening.name)
           if (opening.name === name) part.open(opening, index)
         }
+        if (part.isOpen() && DropEntries.machineIn(bytes) === name) part.close(index)
+        if (part.isDropped) names.delete(name)
         const command = part.commandIn(bytes)
         const [reply = Reply.unreadable] = command ? yield* part.apply([{ index, term, command }], () => noStore) : []
         replies.push(reply)

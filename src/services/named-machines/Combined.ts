@@ -5,12 +5,15 @@
  * The leader *opens* a machine by a log entry (`NamedRequests.ts`) once every member has the
  * machine (`services/node/own-entries/MachineOpenings.ts`). A server whose program lacks the
  * machine stops when it reaches that entry, or a snapshot with the machine. It can't skip what the
- * other servers apply.
+ * other servers apply. So a machine leaves a program only after an operator has dropped it
+ * (`DroppedMachines.ts`), and the server has a snapshot from after the drop.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { LogIndex } from "../../domain/Entry.ts"
+import type { Renumbering } from "../../domain/Numbering.ts"
+import { firstLevel } from "../../support/Features.ts"
 import { SubscriptionFailed } from "../errors/RaftErrors.ts"
+import * as DropEntries from "../machine/encoding/DropEntries.ts"
 import * as NamedRequests from "../machine/encoding/NamedRequests.ts"
 import * as Reply from "../machine/encoding/Reply.ts"
 import type { DiskUse } from "../machine/interface/DiskUse.ts"
@@ -25,56 +28,17 @@ import { namedRole } from "../machine/interface/RequiredRoles.ts"
 import { restarting } from "../node/cluster/Leadership.ts"
 import * as Eager from "../scheduling/Eager.ts"
 import type { Limit } from "../status/Limit.ts"
-import { StorageError } from "../Storage.ts"
+import { DroppedMachines } from "./DroppedMachines.ts"
 import * as NamedContent from "./NamedContent.ts"
-import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
+import { NamedMachine } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
 import { earlyWorkOf, hashingOf } from "./NamedWork.ts"
+import { type Parts, problemWith, requireOpening } from "./OpeningChecks.ts"
 
 type Machine = StateMachine["Service"]
-type Parts = ReadonlyMap<string, NamedMachine> & { readonly wordsFor: WordsFor }
 
 /** The reply to a command that opens a machine. */
 const done = Reply.success(new Uint8Array())
-
-/**
- * Returns the reason why this program can't apply the log once the entry at `index` has opened the
- * machine `name`, for example because the program lacks that machine. Returns `undefined` if it
- * can.
- */
-const openingProblem = (
-  parts: Parts,
-  { level, name }: Pick<NamedContent.Head, "level" | "name">,
-  index: LogIndex
-): Pick<StorageError, "message" | "problem"> | undefined => {
-  const part = parts.get(name)
-  const advice = "Start this server with the program that the other servers run"
-  const { builtIn, kind, name: known } = parts.wordsFor(name)
-  if (part === undefined && builtIn !== undefined) {
-    // Return only `message`, without the `problem` that the cases below have. When the log of a
-    // restored cluster is replayed, an error with `problem` is reworded with other advice
-    // (`ReplayErrors.ts`). This message needs no rewording, because its advice suits a replay too.
-    const message =
-      `the cluster has the ${kind} ${known} since entry ${index}, and this server does not have it. Start it with `
-      + `${builtIn.setting}. A ${kind} can't be removed or renamed, because its ${builtIn.commands} are in the log`
-    return { message }
-  }
-  if (part === undefined) {
-    const problem = `the cluster has the state machine ${name} since entry ${index}, and this program does not have it`
-    const message = `${problem}. ${advice}, whose option machines contains ${name}. `
-      + "A machine can't be removed or renamed, because its commands are in the log"
-    return { message, problem }
-  }
-  if (level <= part.supported) return undefined
-  const problem =
-    `the cluster uses feature level ${level} of the state machine ${name} since entry ${index}, and this program supports only level ${part.supported}`
-  return { message: `${problem}. ${advice}`, problem }
-}
-
-const requireOpening = (parts: Parts, opening: Pick<NamedContent.Head, "level" | "name">, index: LogIndex): void => {
-  const found = openingProblem(parts, opening, index)
-  if (found !== undefined) throw new StorageError({ reason: "Unsupported", path: "state machine", ...found })
-}
 
 /** The commands of one machine, and their positions in the batch. */
 interface Share {
@@ -141,6 +105,11 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
       shares.results[position] = done
     } else {
       const name = NamedRequests.nameIn(command)
+      if (name === DropEntries.address) {
+        yield* shares.apply(store, parts)
+        shares.results[position] = parts.dropped.apply(DropEntries.machineIn(command) ?? "", index)
+        continue
+      }
       const request = NamedRequests.requestIn(command)
       if (parts.get(name)?.machine.storeCommandOf?.(request) !== undefined) {
         if (shares.joined !== undefined && shares.joined !== name) yield* shares.apply(store, parts)
@@ -159,19 +128,27 @@ const snapshotOf = Effect.fnUntraced(function*(store: Machine, parts: Parts) {
     const { head } = part
     return head === undefined ? [] : [{ head, part }]
   })
-  if (open.length === 0) return content
+  const dropped = parts.dropped.all
+  if (open.length + dropped.length === 0) return content
   const contents = yield* Effect.forEach(open, ({ part }) => part.snapshot)
-  return NamedContent.write(open.map(({ head }) => head), [content, ...contents])
+  return NamedContent.write(open.map(({ head }) => head), [content, ...contents], dropped)
 })
 
 const restore = <E>(store: Machine, parts: Parts, content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> =>
   NamedContent.read(content, {
-    begin: (machines) => {
+    begin: (machines, dropped) => {
       for (const machine of machines) requireOpening(parts, machine, machine.index)
+      for (const machine of dropped) parts.dropped.add(machine)
     },
     store: store.restore,
     machine: (head, content) => parts.get(head.name)?.restore(head, content) ?? Effect.void
   })
+
+/** Returns the machine that takes a request. A dropped machine takes none. */
+const partFor = (parts: Parts, bytes: Uint8Array): NamedMachine | undefined => {
+  const part = NamedRequests.find(parts, bytes)
+  return part?.isDropped === true ? undefined : part
+}
 
 /** Builds the interface through which the node opens and inspects the named machines. */
 const describe = (parts: Parts, refusalOfStore: NamedMachines["refusalOf"]): NamedMachines => ({
@@ -179,15 +156,23 @@ const describe = (parts: Parts, refusalOfStore: NamedMachines["refusalOf"]): Nam
   neededFor: (command) => {
     if (!NamedRequests.isRequest(command)) return undefined
     const name = NamedRequests.nameIn(command)
+    if (name === DropEntries.address) {
+      const problem = parts.dropped.findObstacle(DropEntries.machineIn(command) ?? "")
+      return { name, level: 0, isReady: problem === undefined, problem }
+    }
     const part = parts.get(name)
+    if (part?.opened === undefined && parts.dropped.has(name)) {
+      return { name, level: 0, isReady: false, problem: parts.dropped.findProblem(name) }
+    }
     const level = part?.machine.levels?.neededFor(NamedRequests.requestIn(command)) ?? 0
     return { name, level, isReady: part?.isReadyFor(level) ?? false, isInForce: level <= (part?.opened?.level ?? -1) }
   },
   refusalOf: (command) => {
     if (!NamedRequests.isNamed(command)) return refusalOfStore(command)
     if (NamedRequests.isOpening(command)) return Reply.unreadable
-    return NamedRequests.find(parts, command)?.refusalOf(NamedRequests.requestIn(command))
+    return partFor(parts, command)?.refusalOf(NamedRequests.requestIn(command))
   },
+  voided: (command) => parts.dropped.voided(command),
   opening: (members, demanded) => {
     for (const [name, part] of parts) {
       const opening = part.due(
@@ -198,27 +183,14 @@ const describe = (parts: Parts, refusalOfStore: NamedMachines["refusalOf"]): Nam
     }
     return undefined
   },
-  problemWith: (commands, trustedFrom = Infinity) => {
-    const opened = new Map<string, Opened | undefined>([...parts].map(([name, part]) => [name, part.opened]))
-    for (const { command, index } of commands) {
-      if (NamedRequests.isOpening(command)) {
-        const opening = NamedRequests.decodeOpening(command)
-        requireOpening(parts, opening, index)
-        parts.get(opening.name)?.requireSameOrder(opened.get(opening.name), opening)
-        opened.set(opening.name, openedBy(opened.get(opening.name), opening, index))
-      }
-      const part = NamedRequests.find(parts, command)
-      const present = part && opened.get(part.name)
-      const problem = present && part?.problem(NamedRequests.requestIn(command), present, index > trustedFrom)
-      if (problem !== undefined) return `the command of entry ${index} for the state machine ${part?.name} ${problem}`
-    }
-    return undefined
-  },
+  problemWith: (commands, trustedFrom) => problemWith(parts, commands, trustedFrom),
   rehearse: (commands) =>
     Effect.map(Effect.forEach(parts.values(), (part) => part.rehearse(commands)), (found) => found.find(Boolean)),
   mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
   statuses: () =>
-    [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])
+    [...parts].flatMap(([name, { isDropped, machine }]) =>
+      machine.status && !isDropped ? Object.assign({ name }, machine.status()) : []
+    )
 })
 
 const noMachine = ({ wordsFor }: Parts, request: Uint8Array): string => {
@@ -227,19 +199,45 @@ const noMachine = ({ wordsFor }: Parts, request: Uint8Array): string => {
   return builtIn === undefined ? problem : `${problem}. Check the name, or start every server with ${builtIn.setting}`
 }
 
-/** Runs a machine's `whileLeading` task on the leader, once the machine is open. */
-const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): ReadonlyArray<Effect.Effect<never>> => {
+const refusalOfQuery = (parts: Parts, query: Uint8Array): Uint8Array => {
+  const problem = parts.dropped.findProblem(NamedRequests.nameIn(query))
+  return problem === undefined
+    ? Reply.tooNew({ message: noMachine(parts, query), servers: [] })
+    : Reply.unreadableBecause(problem)
+}
+
+const refusalOfSubscription = (parts: Parts, request: Uint8Array): Stream.Stream<never, SubscriptionFailed> => {
+  const problem = parts.dropped.findProblem(NamedRequests.nameIn(request))
+  if (problem !== undefined) return refuse(problem)
+  const message = noMachine(parts, request)
+  return Stream.fail(new SubscriptionFailed({ reason: "Refused", message, isMachineMissing: true }))
+}
+
+const renumber = Effect.fnUntraced(function*(store: Machine, parts: Parts, renumbering: Renumbering) {
+  yield* store.renumber?.(renumbering) ?? Effect.void
+  yield* Effect.forEach(parts.values(), (part) => part.renumber(renumbering), { discard: true })
+  parts.dropped.renumber(renumbering)
+})
+
+/** Runs a machine's `whileLeading` task on the leader, while the machine is open. */
+const whileLeading = (
+  { drop, machine, name, ready }: NamedMachine,
+  leader: Leader
+): ReadonlyArray<Effect.Effect<void>> => {
   const { whileLeading } = machine
   if (whileLeading === undefined) return []
   const propose = (command: Uint8Array) => leader.propose(NamedRequests.encode(name, command))
-  return [Effect.andThen(ready.await, restarting(() => whileLeading({ ...leader, propose })))]
+  const task = restarting(() => whileLeading({ ...leader, propose }))
+  return [Effect.andThen(ready.await, Effect.raceFirst(task, drop.applied))]
 }
 
 const named = (limit: Limit, machine: string): Limit => ({ ...limit, name: `${machine}-${limit.name}` })
 
 const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
   ...store.limits?.() ?? [],
-  ...[...parts.values()].flatMap(({ machine, name }) => (machine.limits?.() ?? []).map((limit) => named(limit, name)))
+  ...[...parts.values()].filter((part) => !part.isDropped).flatMap(({ machine, name }) =>
+    (machine.limits?.() ?? []).map((limit) => named(limit, name))
+  )
 ]
 
 /**
@@ -258,6 +256,7 @@ const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefin
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   ...levels,
   neededFor: (command) => {
+    if (DropEntries.machineIn(command) !== undefined) return firstLevel.machineDrops
     const part = storeCommandIn(parts, command)
     return Math.max(levels.neededFor(command), part === undefined || part === command ? 0 : levels.neededFor(part))
   },
@@ -322,7 +321,7 @@ const hosting = (machine: Machine, parts: Parts): HostedMachines => {
   return {
     all: [store, ...parts.values()],
     store,
-    find: (bytes) => NamedRequests.isNamed(bytes) ? NamedRequests.find(parts, bytes) : store,
+    find: (bytes) => NamedRequests.isNamed(bytes) ? partFor(parts, bytes) : store,
     requestIn
   }
 }
@@ -351,9 +350,9 @@ export const combine = (
   const sorted = Object.entries(machines).toSorted(([a], [b]) => a < b ? -1 : 1)
   const byName = new Map(sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)]))
   const all = [store, ...[...byName.values()].map(({ machine }) => machine)]
-  const parts: Parts = Object.assign(byName, { wordsFor })
+  const parts: Parts = Object.assign(byName, { wordsFor, dropped: new DroppedMachines(byName, wordsFor) })
   const machineFor = (bytes: Uint8Array): Machine | undefined =>
-    NamedRequests.isNamed(bytes) ? NamedRequests.find(parts, bytes)?.machine : store
+    NamedRequests.isNamed(bytes) ? partFor(parts, bytes)?.machine : store
   return {
     ...store,
     apply: Eager.lazy((commands: ReadonlyArray<Committed>) =>
@@ -363,22 +362,15 @@ export const combine = (
     ),
     query: PromptQueries.make((query, read) => {
       const machine = machineFor(query)
-      if (machine === undefined) return Effect.succeed(Reply.tooNew({ message: noMachine(parts, query), servers: [] }))
+      if (machine === undefined) return Effect.succeed(refusalOfQuery(parts, query))
       return PromptQueries.of(machine)(requestIn(query), read)
     }),
     snapshot: snapshotOf(store, parts),
     restore: (content) => restore(store, parts, content),
-    renumber: (renumbering) =>
-      Effect.andThen(
-        store.renumber?.(renumbering) ?? Effect.void,
-        Effect.forEach(parts.values(), (part) => part.renumber(renumbering), { discard: true })
-      ),
+    renumber: (renumbering) => renumber(store, parts, renumbering),
     subscribe: (request, context) => {
       const machine = machineFor(request)
-      if (machine === undefined) {
-        const message = noMachine(parts, request)
-        return Stream.fail(new SubscriptionFailed({ reason: "Refused", message, isMachineMissing: true }))
-      }
+      if (machine === undefined) return refusalOfSubscription(parts, request)
       const timelineStart = (): number => store.timelines?.beganAt?.(context.clusterId) ?? 0
       return machine.subscribe?.(requestIn(request), { ...context, query: machine.query, timelineStart })
         ?? refuse("this state machine has no subscriptions")
@@ -394,12 +386,13 @@ export const combine = (
     isFullFor: (command) => isFullFor(store, machineFor(command), command),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
-    ...hashingOf(store, parts),
+    ...hashingOf(store, parts, parts.dropped),
     nodeHooks: hooksOf(store, parts, all),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) => {
       const machine = machineFor(bytes)
-      return machine && namedRole(machine, kind, requestIn(bytes))
+      if (machine !== undefined) return namedRole(machine, kind, requestIn(bytes))
+      return DropEntries.machineIn(bytes) === undefined ? undefined : "admin"
     },
     audit: (report, _, cluster) => {
       for (const machine of all) machine.audit?.(report, undefined, cluster)
@@ -416,12 +409,13 @@ const inspectAll = (store: Inspection, parts: Parts): Inspection => ({
     if (!NamedRequests.isNamed(bytes)) return store.command(bytes)
     if (NamedRequests.isOpening(bytes)) return { open: NamedRequests.decodeOpening(bytes).name }
     const { name, request } = NamedRequests.decode(bytes)
+    if (name === DropEntries.address) return { drop: DropEntries.machineIn(bytes) }
     return { [name]: parts.get(name)?.machine.inspect?.command(request) }
   },
   state: () => {
     const captured = store.state()
-    const others = [...parts].flatMap(([name, { machine: { inspect } }]) =>
-      inspect === undefined ? [] : [{ name, state: inspect.state() }]
+    const others = [...parts].flatMap(([name, { isDropped, machine: { inspect } }]) =>
+      inspect === undefined || isDropped ? [] : [{ name, state: inspect.state() }]
     )
     if (others.length === 0) return captured
     const storeName = parts.has("store") ? "key-value store" : "store"

@@ -3,7 +3,9 @@
  *
  * ```
  * content = "tsm" · 1 · length u32 · JSON of the machines · store · machine × machines · sizes   (big-endian)
- *         | the content of the store alone, if no machine is open
+ *         | "tsm" · 2 · length u32 · JSON of the machines · length u32 · JSON of the dropped ones
+ *           · store · machine × machines · sizes, if a machine was dropped
+ *         | the content of the store alone, if no machine was ever opened
  * store, machine = (length u32 · bytes) × pieces · 0 u32
  * sizes   = size of a machine u48 × machines · "tsms", or nothing if no machine has pages
  * ```
@@ -45,8 +47,18 @@ export type Head = typeof Head.Type
 
 const heads = jsonBytes(Schema.Array(Head))
 
+const Dropped = Schema.Struct({ name: Schema.String, index: Schema.Int })
+
+/** A machine that an operator has dropped, and the index of the entry that has done so. */
+export type Dropped = typeof Dropped.Type
+
+const drops = jsonBytes(Schema.Array(Dropped))
+
 const mark = new TextEncoder().encode("tsm")
-const format = 1
+const plainFormat = 1
+const formatWithDrops = 2
+
+const isKnown = (format: number | undefined): boolean => format === plainFormat || format === formatWithDrops
 
 const sizesMark = new TextEncoder().encode("tsms")
 const sizeBytes = 6
@@ -84,10 +96,20 @@ const encodeSizes = (sizes: ReadonlyArray<number>): Uint8Array => {
   return bytes
 }
 
+const beginningOf = (machines: ReadonlyArray<Head>, dropped: ReadonlyArray<Dropped>): Stream.Stream<Uint8Array> =>
+  dropped.length === 0
+    ? Stream.make(Uint8Array.of(...mark, plainFormat), framed(heads.encode(machines)))
+    : Stream.make(
+      Uint8Array.of(...mark, formatWithDrops),
+      framed(heads.encode(machines)),
+      framed(drops.encode(dropped))
+    )
+
 /** Returns the content of a snapshot with machines. The store is the first of `contents`. */
 export const write = (
   machines: ReadonlyArray<Head>,
-  contents: ReadonlyArray<Stream.Stream<Uint8Array>>
+  contents: ReadonlyArray<Stream.Stream<Uint8Array>>,
+  dropped: ReadonlyArray<Dropped> = []
 ): Stream.Stream<Uint8Array> =>
   Stream.suspend(() => {
     const sizes = contents.map(() => 0)
@@ -99,7 +121,7 @@ export const write = (
       })
     const parts = contents.map(counted).reduce(
       (before, content) => Stream.concat(before, content),
-      Stream.make(Uint8Array.of(...mark, format), framed(heads.encode(machines)))
+      beginningOf(machines, dropped)
     )
     return hasPages.includes(true) ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
   })
@@ -121,10 +143,12 @@ const decodeNames = Schema.decodeOption(Schema.fromJsonString(Schema.Array(Schem
  */
 export function* findPages({ bytesMax, bytesMin }: FrameSizes): Plan<"Plain" | "Pages"> {
   const beginning = yield look(mark.length + 1)
-  if (!hasMark(beginning) || beginning[mark.length] !== format) return
+  const format = beginning[mark.length]
+  if (!hasMark(beginning) || !isKnown(format)) return
   const headsBytes = lengthOf(yield look(4))
   if (headsBytes > bytesMax) return
   const machines = decodeNames(new TextDecoder().decode(yield look(headsBytes)))
+  if (format === formatWithDrops) yield skip(lengthOf(yield look(4)))
   const parts = partsWithPages(Option.getOrElse(machines, () => []))
   for (const hasPages of parts.slice(0, parts.lastIndexOf(true) + 1)) {
     for (let bytes; (bytes = lengthOf(yield look(4))) > 0;) {
@@ -172,13 +196,14 @@ const jump = Effect.fnUntraced(function*<E>(end: SnapshotSeek.ContentEnd<E>, pos
 
 /**
  * Passes the content of the store and that of each machine to `receive`, in the order of the
- * snapshot. Before that, it calls `begin` with the list of machines. If `content` supports seeking
- * (`SnapshotSeek.ts`), the bytes that `receive` doesn't consume are skipped without being read.
+ * snapshot. Before that, it calls `begin` with the open and the dropped machines. If `content`
+ * supports seeking (`SnapshotSeek.ts`), the bytes that `receive` doesn't consume are skipped
+ * without being read.
  */
 export const read = <E>(
   content: Stream.Stream<Uint8Array, E>,
   receive: {
-    readonly begin: (machines: ReadonlyArray<Head>) => void
+    readonly begin: (machines: ReadonlyArray<Head>, dropped: ReadonlyArray<Dropped>) => void
     readonly store: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
     readonly machine: (machine: Head, content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
   }
@@ -187,16 +212,17 @@ export const read = <E>(
     let incoming = new Incoming(yield* Stream.toPull(content))
     const beginning = yield* incoming.peek(mark.length + 1)
     if (!hasMark(beginning)) {
-      receive.begin([])
+      receive.begin([], [])
       return yield* receive.store(incoming.rest)
     }
     const found = beginning[mark.length]
-    if (found !== format) {
-      throw unreadable(`its state machines have format ${found}, and this version of Titan reads format ${format}`)
+    if (!isKnown(found)) {
+      const known = `${plainFormat} and ${formatWithDrops}`
+      throw unreadable(`its state machines have format ${found}, and this version of Titan reads formats ${known}`)
     }
     yield* incoming.take(mark.length + 1)
     const machines = heads.decode(yield* incoming.frame)
-    receive.begin(machines)
+    receive.begin(machines, found === formatWithDrops ? drops.decode(yield* incoming.frame) : [])
     const end = SnapshotSeek.of(content)
     let left = yield* readContent(incoming, receive.store)
     for (const [position, machine] of machines.entries()) {

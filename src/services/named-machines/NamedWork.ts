@@ -10,6 +10,7 @@ import { type EarlyWork, type NodeAccess, together } from "../machine/interface/
 import type { StateMachine } from "../machine/interface/MachineService.ts"
 import type { NodeHooks } from "../machine/interface/NodeHooks.ts"
 import type { StateHashing } from "../machine/interface/StateHashing.ts"
+import type { DroppedMachines } from "./DroppedMachines.ts"
 import * as NamedContent from "./NamedContent.ts"
 import type { NamedMachine } from "./NamedMachine.ts"
 
@@ -71,13 +72,15 @@ export const earlyWorkOf = (machines: ReadonlyMap<string, NamedMachine>): NodeHo
  */
 export const hashingOf = (
   { stateHashing }: Machine,
-  parts: ReadonlyMap<string, NamedMachine>
+  parts: ReadonlyMap<string, NamedMachine>,
+  dropped: DroppedMachines
 ): Pick<Machine, "stateHashing"> => {
   const others = (): ReadonlyMap<string, StateHashing> =>
-    new Map(
-      [...parts].flatMap(([name, { machine, opened }]) =>
+    new Map([
+      ...dropped.hashes,
+      ...[...parts].flatMap(([name, { machine, opened }]) =>
         opened === undefined || machine.stateHashing === undefined ? [] : [[name, machine.stateHashing] as const]
       )
-    )
+    ])
   return stateHashing === undefined ? {} : { stateHashing: { ...stateHashing, others } }
 }

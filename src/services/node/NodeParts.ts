@@ -46,6 +46,7 @@ import { refusingNewCluster } from "./recovery/SchemaPurity.ts"
 import { despiteLoad } from "./requests/ChangeRequests.ts"
 import { EarlyCommands } from "./requests/EarlyCommands.ts"
 import type { NodeRequests } from "./requests/NodeRequests.ts"
+import * as MachineDrops from "./snapshots/MachineDrops.ts"
 import * as SnapshotWork from "./snapshots/SnapshotWork.ts"
 import * as WaitingJoins from "./snapshots/WaitingJoins.ts"
 import { DiskMonitor } from "./stalls/DiskMonitor.ts"
@@ -193,6 +194,7 @@ export const make = Effect.fnUntraced(function*(
   const subscriptions = new Subscriptions({
     ...base,
     subscribe: machine.subscribe,
+    machineOf: hostedBy(machine).find,
     query: machine.query,
     max: options.subscriptionsMax,
     timeline: timelines.awaited,
@@ -265,6 +267,7 @@ export const list = (parts: NodeParts, { propose }: NodeRequests): ReadonlyArray
     parts.comparisons,
     parts.newServer,
     WaitingJoins.make(parts, parts.compactor),
+    MachineDrops.make(parts),
     Refusals.make(parts),
     new FollowerTroubles(parts),
     AddressChanges.make(parts),

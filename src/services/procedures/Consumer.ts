@@ -165,11 +165,13 @@ const serve = Effect.fnUntraced(function*<R>(
     propose: (entry: Uint8Array) => node.propose(hosted.addressed(entry)),
     clock: yield* Clock.Clock
   }
-  return yield* node.whileLeading(() =>
+  const delivering = node.whileLeading(() =>
     Effect.forever(Effect.suspend(() => new Delivery<R>(parts).run)).pipe(
       Effect.ensuring(Effect.sync(() => Object.assign(consumer, { isRunning: false, waitsBecause: undefined })))
     )
   )
+  // The events of a dropped machine are gone, so its consumers end without an error.
+  return yield* Effect.andThen(Effect.raceFirst(delivering, hosted.drop?.applied ?? Effect.never), Effect.never)
 }, Effect.scoped)
 
 /**

@@ -12,7 +12,7 @@ import { imageOf, quietly, restore, temporaryDirectory } from "../storageDirecto
 const fixtures = Path.join(import.meta.dirname, "../../fixtures")
 
 describe("a directory with a state machine beside the store", () => {
-  for (const name of ["machines-1"]) {
+  for (const name of ["machines-1", "machines-2"]) {
     it.live(`keeps both, as in ${name}, and is refused by a program without the machine`, () =>
       Effect.scoped(Effect.gen(function*() {
         const directory = yield* temporaryDirectory
@@ -27,4 +27,14 @@ describe("a directory with a state machine beside the store", () => {
         assert.strictEqual(yield* Total.on(client, "orders").read(), added[0] + added[1] + 100)
       })).pipe(quietly))
   }
+
+  it.live("does not open the machine that machines-2 has dropped", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const directory = yield* temporaryDirectory
+      restore(directory, imageOf(Path.join(fixtures, "machines-2")))
+      const machines = Store.layerWithMachines({ orders: Total, promos: Total })
+      const server = yield* Effect.acquireRelease(start(directory, machines), ({ stop }) => stop)
+      const error = yield* Effect.flip(Total.on(yield* clientOf(() => server), "promos").propose(1))
+      assert.include(error.message, "promos was dropped")
+    })).pipe(quietly))
 })

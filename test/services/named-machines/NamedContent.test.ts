@@ -72,9 +72,9 @@ describe("the snapshot of several state machines", () => {
   it.effect("is refused in a later format", () =>
     Effect.gen(function*() {
       const later = Buffer.from(yield* written)
-      later[3] = 2
+      later[3] = 3
       const exit = yield* Effect.exit(readAll(Stream.make(later)))
-      assert.match(String(exit), /have format 2, and this version of Titan reads format 1/)
+      assert.match(String(exit), /have format 3, and this version of Titan reads formats 1 and 2/)
     }))
 
   it.effect("has the format of the store if there are no machines", () =>
@@ -122,6 +122,22 @@ describe("a snapshot in which a reader can jump", () => {
       const { bytes, readBytes } = yield* readOne("machine", 3, 1)
       assert.strictEqual(bytes.readUInt32BE(bytes.length - 4), 0)
       assert.isAtLeast(readBytes, bytes.length)
+    }))
+})
+
+describe("a snapshot with dropped machines", () => {
+  it.effect("still shares the pages of its databases", () =>
+    Effect.gen(function*() {
+      const heads = [{ name: `${machinePrefix}shop`, level: 0, index: 7 }]
+      const contents = [Stream.empty, Stream.succeed(Buffer.alloc(4096, "pages"))]
+      const bytes = Buffer.from(yield* joined(NamedContent.write(heads, contents, [{ name: "promos", index: 9 }])))
+      const plan = NamedContent.findPages({ bytesMin: 512, bytesMax: 65_536 })
+      const pages: Array<number> = []
+      for (let at = 0, next = plan.next(); next.done !== true;) {
+        if (next.value.kind === "Pages") pages.push(next.value.bytes)
+        next = plan.next(bytes.subarray(at, at += next.value.bytes))
+      }
+      assert.deepStrictEqual(pages, [4096])
     }))
 })
 

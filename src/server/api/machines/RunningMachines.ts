@@ -7,6 +7,7 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as GuardedNode from "../../../layers/teams/GuardedNode.ts"
 import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
+import { describeDropped } from "../../../services/machine/interface/MachineNames.ts"
 import type { Hosted } from "../../../services/machine/interface/NodeHooks.ts"
 import { higher } from "../../../services/machine/interface/RequiredRoles.ts"
 import * as Rights from "../../../services/machine/interface/Rights.ts"
@@ -76,7 +77,7 @@ const latest = new WeakMap<Hosted, Running>()
 
 const runningOf = (hosted: Hosted): Running | undefined => {
   const schemas = hosted.machine.nodeHooks?.versionSchemas
-  if (schemas === undefined) return undefined
+  if (schemas === undefined || hosted.drop?.index() !== undefined) return undefined
   const version = nearest(schemas, schemas.running())
   if (latest.get(hosted)?.version === version.version) return latest.get(hosted)
   const running = make(hosted, schemas, version)
@@ -111,6 +112,8 @@ export const find = (caller: Caller, name: string): Effect.Effect<Running, Error
   const all = list(caller)
   const found = all.find((one) => one.name === name)
   if (found !== undefined) return Effect.succeed(found)
+  const droppedAt = caller.hosted.find((one) => one.name === name)?.drop?.index()
+  if (droppedAt !== undefined) return Effect.fail(new Errors.NotFound({ message: describeDropped(name, droppedAt) }))
   const message = all.length === 0 || caller.hosted.some((one) => one.name === name)
     ? `no machine ${JSON.stringify(name.slice(0, Rights.nameBytesMax))} of Machine.make runs on this server; `
       + "other state machines have no procedures, so call them from a program"

@@ -12,6 +12,7 @@ import { passingAll } from "../../../services/composition/Marks.ts"
 import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { OutcomeUnknown } from "../../../services/errors/RaftErrors.ts"
+import * as DropEntries from "../../../services/machine/encoding/DropEntries.ts"
 import type { Malformed } from "../../../services/machine/encoding/Reply.ts"
 import type { AnyReply, AnyRequest } from "../../../services/procedures/Procedures.ts"
 import * as Errors from "../Errors.ts"
@@ -61,6 +62,13 @@ export const describe = (caller: Caller, machine: string) =>
       ...describe()
     }))
   }))
+
+export const drop = Effect.fnUntraced(function*({ hosted }: Caller, node: Node, machine: string) {
+  const isAlone = hosted.some((one) => one.name === "" && one.machine.nodeHooks?.hasFixedRules !== true)
+  if (isAlone) return yield* bad(DropEntries.runsAlone)
+  const reply = yield* node.propose(DropEntries.encode(machine))
+  return { revision: yield* Effect.catch(DropEntries.indexIn(reply), ({ message }) => bad(withoutOutcome(message))) }
+})
 
 /**
  * Returns a typed client of the machine. The client puts the running version's number into each

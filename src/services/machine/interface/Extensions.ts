@@ -237,7 +237,8 @@ export interface Leader {
  *
  * A server can't skip the commands of a machine that it doesn't have. So each server tells the
  * others which machines it has, and the leader opens a machine by an entry of the log once every
- * member has it. A machine takes no commands before that entry, and is never closed.
+ * member has it. A machine takes no commands before that entry, and none after an entry with which
+ * an operator has dropped it.
  *
  * @category models
  * @since 0.2.0
@@ -258,7 +259,19 @@ export interface NamedMachines {
     readonly isReady: boolean
     /** True if the machine is open at this level, even if its schema has yet to be declared. */
     readonly isInForce?: boolean
+    /**
+     * The reason to refuse the command, whatever the members support.
+     *
+     * @internal
+     */
+    readonly problem?: string | undefined
   } | undefined
+  /**
+   * Returns the placeholder that the log gets instead of a session's command with a `problem`.
+   *
+   * @internal
+   */
+  readonly voided?: (command: Uint8Array) => Uint8Array
   /** Returns the reply to a command that a leader must not append for a client. */
   readonly refusalOf: (command: Uint8Array) => Uint8Array | undefined
   /**

@@ -20,4 +20,8 @@ export interface Words {
  */
 export type WordsFor = (machine: string) => Words
 
+/** Explains why a request to a dropped machine is refused. */
+export const describeDropped = (name: string, index: number): string =>
+  `the state machine ${name} was dropped at revision ${index}. Stop calling it. A new machine needs another name`
+
 export const plainWords: WordsFor = (name) => ({ kind: "state machine", name })

@@ -216,6 +216,13 @@ const inspectionOf = (running: RunningVersion): Inspection => ({
   state: () => running.current.inspect.state()
 })
 
+const auditOf = ({ all }: RunningVersion): NonNullable<Service["audit"]> => (report, observe, cluster) => {
+  // Observe only the newest version, because a test's invariants are written for its types.
+  for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
+  const { held, unstableKey: key } = Arr.lastNonEmpty(all)
+  if (key?.isCertain) held.audit?.note(`${key.text}. ${UnstableKeys.cure}`)
+}
+
 export const make = (chain: Chain, running: RunningVersion = new RunningVersion(chain)): Service => {
   const warn = (text: string): void => running.current.held.warn(text)
   const contracts = contractsOf(chain)
@@ -248,17 +255,13 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     limits: () => usesTime || running.current.timers.size > 0 ? running.current.timers.limits() : [],
     ...(levels && { levels }),
     ...admissionOf(running, hasEvents),
-    audit: (report, observe, cluster) => {
-      // Observe only the newest version, because a test's invariants are written for its types.
-      for (const one of all) one.audit(report, one === all.at(-1) ? observe : undefined, cluster)
-      const { held, unstableKey: key } = Arr.lastNonEmpty(all)
-      if (key?.isCertain) held.audit?.note(`${key.text}. ${UnstableKeys.cure}`)
-    },
+    audit: auditOf(running),
     patienceMs: () => running.isSwitching ? switchPatienceMs : 0,
     stateHashing: hashingOf(running),
     inspect: inspectionOf(running),
     nodeHooks: {
       unfitStates: () => Arr.fromNullishOr(running.current.held.unfit.latest),
+      onDropped: running.release,
       onWrapped: running.trust.hooks.onWrapped,
       onTitanLevel: (level, index) => {
         running.trust.hooks.onTitanLevel(level, index)

@@ -71,13 +71,18 @@ export class MachineOpenings implements Source {
     return hasAsked ? this.#confirmed.splice(0) : []
   }
 
-  /** Refuses a command of a machine that is not open. */
+  voided(command: Uint8Array): Uint8Array {
+    return this.#parts.machine.machines?.voided?.(command) ?? command
+  }
+
+  /** Refuses a command of a machine that is not open, and a drop that must not be applied. */
   tooNew(state: LeaderState, command: Uint8Array): TooNew {
     const needed = this.#parts.machine.machines?.neededFor(command)
     if (needed === undefined) return undefined
     // An earlier leader may have declared another schema in an entry that this leader has not
     // applied yet. Let the client try again until all such entries are applied.
     if (!isSettled(state)) return "Soon"
+    if (needed.problem !== undefined) return Reply.unreadableBecause(needed.problem)
     return needed.isReady ? undefined : this.#refusal(state, needed)
   }
 

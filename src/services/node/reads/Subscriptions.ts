@@ -23,6 +23,8 @@ import { CurrentOrigin, Holdings, type Origin } from "../Fairness.ts"
 export interface Parts extends SubscriptionContext {
   readonly timeline: NonNullable<SubscriptionContext["timeline"]>
   readonly subscribe: StateMachine["Service"]["subscribe"]
+  /** Returns the machine that a request is for. */
+  readonly machineOf?: (request: Uint8Array) => object | undefined
   /** The most subscriptions that are open at a time. */
   readonly max: number
   /** Returns why this server gets no new commands, such as "this server hears no leader". */
@@ -39,6 +41,7 @@ const endedMax = 200
 
 /** An open subscription. */
 interface Subscription {
+  readonly machine: object | undefined
   /** Set when the subscription must end. */
   ended: SubscriptionFailed | undefined
   /** The fiber that is waiting for the state machine's next messages, if any. */
@@ -90,10 +93,14 @@ export class Subscriptions {
     return Effect.ensuring(Effect.andThen(ended, work), Effect.sync(() => this.#pause = undefined))
   }
 
-  #end(problem: string): Effect.Effect<void> {
+  /** Ends the subscriptions to a dropped machine. A client that resumes one learns the reason. */
+  endFor(machine: object): Effect.Effect<void> {
+    return this.#end("the state machine was dropped", [...this.#open].filter((one) => one.machine === machine))
+  }
+
+  #end(problem: string, open: Array<Subscription> = [...this.#open]): Effect.Effect<void> {
     const message = `${problem}${phrases.subscribe}at another server, from the last position that you received`
     const failure = new SubscriptionFailed({ reason: "Interrupted", message, problem })
-    const open = [...this.#open]
     return inSlices(() => {
       for (const subscription of open.splice(-endedMax)) {
         subscription.ended ??= failure
@@ -114,7 +121,7 @@ export class Subscriptions {
     scope: Scope.Scope,
     context: Context.Context<never>
   ): Effect.Effect<Pull.Pull<Messages, SubscriptionFailed>, SubscriptionFailed> {
-    const { clusterId, query, subscribe, timeline } = this.#parts
+    const { clusterId, machineOf, query, subscribe, timeline } = this.#parts
     if (subscribe === undefined) {
       const message = "the state machine of this server has no subscriptions"
       return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
@@ -122,7 +129,11 @@ export class Subscriptions {
     const refusal = this.#refusal(Context.get(context, CurrentOrigin))
     if (refusal !== undefined) return Effect.fail(refusal)
     const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, query, timeline })))
-    return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
+    const subscription: Subscription = { machine: machineOf?.(request), ended: undefined, waiting: undefined }
+    return Effect.flatMap(
+      Channel.toPullScoped(answer, scope),
+      (pull) => this.#opened(subscription, pull, scope, context)
+    )
   }
 
   #refusal(origin: Origin): SubscriptionFailed | undefined {
@@ -141,8 +152,12 @@ export class Subscriptions {
     return new SubscriptionFailed({ reason: "TooMany", message })
   }
 
-  #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope, context: Context.Context<never>) {
-    const subscription: Subscription = { ended: undefined, waiting: undefined }
+  #opened(
+    subscription: Subscription,
+    pull: Pull.Pull<Messages, SubscriptionFailed>,
+    scope: Scope.Scope,
+    context: Context.Context<never>
+  ) {
     const origin = Context.get(context, CurrentOrigin)
     this.#open.add(subscription)
     this.#shares.add(origin, 1)

@@ -89,7 +89,8 @@ export class Upgrades implements NodePart {
   readonly holdsCopy = (): boolean => this.graceMs(this.#parts.now()) > 0
 
   report(state: NodeState): { readonly machineVersions: ReadonlyArray<VersionStatus> } {
-    return { machineVersions: this.#coordinators.map((one) => one.status(state)) }
+    const present = this.#coordinators.filter(({ machine }) => machine.drop?.index() === undefined)
+    return { machineVersions: present.map((one) => one.status(state)) }
   }
 
   /**
