@@ -127,6 +127,14 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   switchFailed: withLeader({
     machineVersions: [{ running: 1, oldest: 1, newest: 2, needed: 1, waitsFor: [], failure: "no such account" }]
   }),
+  conversionTight: withLeader({
+    limits: [{
+      name: "state-memory-bytes",
+      used: 1,
+      max: 2,
+      parts: [{ name: "machine", bytes: 1, conversionPercent: 80 }]
+    }]
+  }),
   stateUnstorable: withLeader({ unfitStates: [{ problem: "no snapshot can hold a function", isStorable: false }] }),
   snapshotFailed: recently({ snapshotsFailed: 1 }),
   joinWaits: withLeader({ waitingJoins: [{ id: "n4", reason: "it needs a fresh snapshot" }] }),

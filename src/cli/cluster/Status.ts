@@ -2,15 +2,19 @@
 import * as Command from "effect/cli/Command"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
 import { answeredStatus } from "../../server/health/ClusterHealth.ts"
 import type { EndpointStatus } from "../../services/RaftClient.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import { usageError } from "../ExitCodes.ts"
 import { stopGracefully } from "../Signals.ts"
+import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Overview from "./StatusTable.ts"
 import * as Survey from "./Survey.ts"
+import * as SwitchWait from "./SwitchWait.ts"
 import { versionLines } from "./VersionLines.ts"
 
 interface Transfer {
@@ -40,20 +44,20 @@ export const transfers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArr
   return [...lines.values()]
 }
 
-const versions = ({ servers }: Survey.Survey): ReadonlyArray<string> =>
-  versionLines(
-    servers.flatMap((server) =>
-      server.id === undefined ? [] : { id: server.id, machineVersions: answeredStatus(server)?.machineVersions ?? [] }
-    )
-  )
+const versions = ({ leader, servers }: Survey.Survey): ReadonlyArray<string> => {
+  const known = servers.flatMap((server) => {
+    const { machineVersions = [], upgradesHeldBy = [] } = answeredStatus(server) ?? {}
+    return server.id === undefined ? [] : { id: server.id, machineVersions, upgradesHeldBy }
+  })
+  return versionLines(known, leader?.id)
+}
 
-const frame = (flags: Client.Flags) =>
-  Effect.map(Survey.take(flags), (survey) => ({
-    isAnswered: survey.endpoints.some((endpoint) => endpoint._tag === "Up"),
-    reasons: survey.endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint] : []),
-    json: Overview.json(survey),
-    text: [Overview.text(survey), ...versions(survey), ...transfers(survey.endpoints)].join("\n")
-  }))
+const frameOf = (survey: Survey.Survey) => ({
+  isAnswered: survey.endpoints.some((endpoint) => endpoint._tag === "Up"),
+  reasons: survey.endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint] : []),
+  json: Overview.json(survey),
+  text: [Overview.text(survey), ...versions(survey), ...transfers(survey.endpoints)].join("\n")
+})
 
 const pauseMs = 1000
 
@@ -68,7 +72,7 @@ const watch = (flags: Client.Flags) =>
     yield* stopGracefully
     const isDrawn = !flags.json && (yield* (yield* Stdio.Stdio).stdoutIsTerminal)
     for (;;) {
-      const { json, text } = yield* frame(flags)
+      const { json, text } = frameOf(yield* Survey.take(flags))
       const time = new Date(yield* Clock.currentTimeMillis).toISOString().slice(0, 19).replace("T", " ")
       yield* Client.print(flags, json, `${isDrawn ? clear : ""}${time} UTC\n${text}\n`)
       yield* Effect.sleep(pauseMs)
@@ -77,13 +81,23 @@ const watch = (flags: Client.Flags) =>
 
 export const command = Command.make("status", {
   watch: PlainFlag.boolean("watch", "Update every second until Ctrl-C"),
+  waitForSwitch: PlainFlag.optionalText(
+    "wait-for-switch",
+    "First wait at most this long, such as 5min, until every state machine runs its newest version. Exit code 3: the switch was called off; 1: it is still pending"
+  ),
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {
+    const waitText = Option.getOrUndefined(flags.waitForSwitch)
+    if (flags.watch && waitText !== undefined) return yield* usageError("give either --watch or --wait-for-switch")
     if (flags.watch) return yield* watch(flags)
-    const { isAnswered, json, reasons, text } = yield* frame(flags)
+    const { answers, error } = waitText === undefined
+      ? { answers: yield* Survey.take(flags), error: undefined }
+      : yield* SwitchWait.wait(Survey.take(flags), yield* Duration.parseMs("--wait-for-switch", waitText, 0))
+    const { isAnswered, json, reasons, text } = frameOf(answers)
     yield* Client.print(flags, json, text)
     if (!isAnswered) return yield* Client.noneAnswered(reasons)
+    if (error !== undefined) return yield* error
   })).pipe(
     Command.withDescription(
       "Print a row for each server of the cluster, including those that --endpoint does not name, how many may fail now, the backlog and last error of each consumer, any problems, and a line for " +

@@ -1,13 +1,15 @@
 /**
- * Describes the versions of user-defined state machines for `titan status`: which version runs, and
- * which older ones the application must keep in its code.
+ * Describes the versions of user-defined state machines for `titan status`: which version runs,
+ * whether a switch is pending, and which older ones the application must keep in its code.
  */
+import { describeSwitch, findSwitches } from "../../server/health/PendingSwitches.ts"
 import type { VersionStatus } from "../../services/status/VersionStatus.ts"
 
 export interface Server {
   readonly id: string
   /** The versions of each state machine on this server. Empty if the server has not answered. */
   readonly machineVersions: ReadonlyArray<VersionStatus>
+  readonly upgradesHeldBy?: ReadonlyArray<string>
 }
 
 const named = (from: number, to: number): string => from === to ? `version ${from}` : `versions ${from} to ${to}`
@@ -35,7 +37,11 @@ const lineOf = (machine: string | undefined, servers: ReadonlyArray<Server>): st
  * Returns a line for each machine with upgrades. `servers` must list all members, including those
  * that haven't answered, because any of them may still need an old version.
  */
-export const versionLines = (servers: ReadonlyArray<Server>): ReadonlyArray<string> => {
+export const versionLines = (servers: ReadonlyArray<Server>, leaderId?: string): ReadonlyArray<string> => {
   const machines = new Set(servers.flatMap(({ machineVersions }) => machineVersions.map(({ machine }) => machine)))
-  return Array.from(machines, (machine) => lineOf(machine, servers))
+  const switches = findSwitches(servers, leaderId)
+  return Array.from(machines, (machine) => {
+    const pending = switches.filter((one) => one.machine === machine).map(describeSwitch)
+    return [lineOf(machine, servers), ...pending].join("; ")
+  })
 }

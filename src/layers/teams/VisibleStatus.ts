@@ -8,6 +8,7 @@ import type { Limit } from "../../services/status/Limit.ts"
 import type { Status } from "../../services/status/NodeStatus.ts"
 import type { OwnMachine } from "../../services/status/OwnMachine.ts"
 import { type Difference, storeName, unnamed } from "../../services/status/StateComparison.ts"
+import type { VersionStatus } from "../../services/status/VersionStatus.ts"
 import { partLimitedBy } from "./QuotaLimits.ts"
 
 const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Problem): boolean =>
@@ -27,6 +28,10 @@ const withoutErrors = (machine: OwnMachine): OwnMachine => {
   const consumers = machine.consumers?.map((one) => one.error === undefined ? one : { ...one, error: hiddenCause })
   return consumers === undefined ? machine : { ...machine, consumers }
 }
+
+/** Hides why a conversion has failed, because the reason may quote the state. */
+const withoutFailure = (versions: VersionStatus): VersionStatus =>
+  versions.failure === undefined ? versions : { ...versions, failure: hiddenCause }
 
 /**
  * Returns the status without the state machines, limits and quotas of data that the caller has no
@@ -56,9 +61,11 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
   return {
     ...status,
     ...(archive && { archive: Struct.omit(withoutCause(archive), ["location"]) }),
-    // These two lists are emptied, because their reports quote keys and values of the state.
+    // This list is emptied, because its reports quote keys and values of the state.
     ...(status.unfitStates && { unfitStates: [] }),
-    ...(status.machineVersions && { machineVersions: [] }),
+    ...(status.machineVersions && {
+      machineVersions: status.machineVersions.filter(({ machine }) => machine && isVisible(machine)).map(withoutFailure)
+    }),
     ...(ownMachines && {
       ownMachines: ownMachines.filter(({ machine }) => machine && isVisible(machine)).map(withoutErrors)
     }),

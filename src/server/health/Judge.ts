@@ -16,7 +16,7 @@ import { troubledConsumers } from "./ConsumerHealth.ts"
 import { exactDuration } from "./FlagValues.ts"
 import { measureLag } from "./FollowerLag.ts"
 import * as Limits from "./LimitAdvice.ts"
-import { pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
+import { largeStates, pendingSwitches, unnumberedVersions } from "./PendingSwitches.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 import { describeKeptVoters, silentMembers, withKeepingAdvice } from "./SilentMembers.ts"
 import { unfitStates } from "./UnfitStates.ts"
@@ -397,6 +397,7 @@ export const judge = (answers: Answers): Findings => {
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),
     ...limits(statuses),
+    ...largeStates(statuses),
     ...troubledConsumers(answers),
     ...statuses.flatMap(certificates),
     ...copies(statuses),

@@ -37,5 +37,14 @@ export const problems = {
     topic: "versions",
     text: "{machine} cannot switch to version {value}{detail}",
     advice: "the old version goes on, and the leader tries again: correct the cause, or roll back"
+  },
+  conversionTight: {
+    severity: "warn",
+    check: "limits",
+    topic: "limits",
+    threshold: 80,
+    text: "converting the state of {machine} to a next version would need {value} % of the free heap of {servers}",
+    advice: "above 100 %, a release with a function state is called off: remove data, or restart the servers one by "
+      + "one with a higher --max-old-space-size"
   }
 } as const

@@ -26,7 +26,9 @@ const LimitPart = Schema.Struct({
    */
   hasShrinks: Schema.optionalKey(Schema.Boolean),
   /** The number of a machine's idempotency keys, if it has some. */
-  keys: Schema.optionalKey(Schema.Finite)
+  keys: Schema.optionalKey(Schema.Finite),
+  /** The percentage of the free heap that a function `state` would need to convert this machine. */
+  conversionPercent: Schema.optionalKey(Schema.Finite)
 })
 export type LimitPart = typeof LimitPart.Type
 

@@ -24,3 +24,17 @@ it("keeps the versions that have given the replies to stored keys", () => {
   assert.match(lineWith(2, 1), /runs version 2; keep version 1 until the idempotency keys/)
   assert.match(lineWith(3, 2), /version 1 can leave the program; keep version 2 until the idempotency keys/)
 })
+
+it("says that a switch is pending, whom it waits for, or that it was called off", () => {
+  const old = { running: 1, oldest: 1, newest: 2, needed: 1, waitsFor: [] }
+  const lineWith = (fields: object, upgradesHeldBy: Array<string> = []) =>
+    versionLines([
+      { id: "n1", machineVersions: [{ ...old, ...fields }], upgradesHeldBy },
+      { id: "n2", machineVersions: [old] }
+    ], "n1").join()
+  assert.strictEqual(lineWith({}), "the state machine runs version 1; the switch to version 2 is pending")
+  assert.match(lineWith({ waitsFor: ["n3"] }), /is pending, and waits for n3$/)
+  assert.match(lineWith({}, ["n2"]), /is pending, and waits for n2$/)
+  assert.match(lineWith({ failure: "it throws" }), /version 2 was called off$/)
+  assert.notInclude(lineWith({ running: 2 }), "switch")
+})

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { byteSize } from "../../../services/text/Wording.ts"
-import { machinesOf } from "../state/OwnMachines.ts"
+import { machinesOf, versionText } from "../state/OwnMachines.ts"
 import { linkTo } from "../state/Route.ts"
 import { figure } from "./Numbers.ts"
 
@@ -21,14 +21,15 @@ export const Machines = ({ view }: { readonly view: ClusterView }): VNode | null
           </tr>
         </thead>
         <tbody>
-          {machines.map(({ bytes, machine, version }) => {
+          {machines.map((own) => {
+            const { bytes, machine } = own
             const rate = view.machineRates?.find((one) => one.machine === machine)
             return (
               <tr key={machine}>
                 <td>
                   <a href={linkTo("machines", machine)}>{machine ?? "(unnamed)"}</a>
                 </td>
-                <td>{version ?? "–"}</td>
+                <td>{versionText(view, own) ?? "–"}</td>
                 <td>{bytes === undefined ? "not measured" : byteSize(bytes)}</td>
                 <td>{rate === undefined ? "–" : figure(rate.writesPerSecond)}</td>
               </tr>

@@ -7,7 +7,7 @@ import { counted } from "../../../services/text/Wording.ts"
 import { Consumers } from "../machines/Consumers.tsx"
 import { Procedures } from "../machines/Procedures.tsx"
 import { useCluster } from "../state/Cluster.ts"
-import { machinesOf } from "../state/OwnMachines.ts"
+import { machinesOf, versionText } from "../state/OwnMachines.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
 
 export const Machines = (): VNode => {
@@ -21,7 +21,7 @@ export const Machines = (): VNode => {
         {all.map((one) => (
           <a key={one.machine} href={linkTo("machines", one.machine)} aria-current={one === shown ? "true" : undefined}>
             <strong class="jobs-line">{one.machine ?? "(unnamed)"}</strong>
-            {one.version !== undefined && <span>version {one.version}</span>}
+            {one.version !== undefined && <span>version {versionText(view, one)}</span>}
             <span>{counted(one.keys ?? 0, "idempotency key")}</span>
           </a>
         ))}
