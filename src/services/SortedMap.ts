@@ -16,6 +16,7 @@ import type * as Pipeable from "effect/Pipeable"
 import type * as Schema from "effect/Schema"
 import * as MapSchema from "./machine/encoding/MapSchema.ts"
 import { hasTransformation } from "./machine/encoding/SchemaLayout.ts"
+import { watch } from "./machine/sorted/GrowthWatch.ts"
 import { checked, compare, endOfText, endOfTuple, owned } from "./machine/sorted/KeyOrder.ts"
 import * as RangeChecks from "./machine/sorted/RangeChecks.ts"
 import * as SortedTree from "./machine/sorted/SortedTree.ts"
@@ -132,6 +133,7 @@ export const set: {
   <K, V>(key: K, value: V): (self: SortedMap<K, V>) => SortedMap<K, V>
   <K, V>(self: SortedMap<K, V>, key: NoInfer<K>, value: NoInfer<V>): SortedMap<K, V>
 } = dual(3, <K, V>(self: SortedMap<K, V>, key: K, value: V) => {
+  watch.onEntry?.()
   const tree = treeOf(self).clone()
   if (tree.set(owned(key), value)) SortedTree.tally.entries++
   return new SortedTree.SortedMap(tree)

@@ -14,6 +14,8 @@ export interface MemoryUser {
   readonly hasChanged?: () => boolean
   /** Estimates from the state alone how much extra heap writing or reading a snapshot takes. */
   readonly copyBytes: () => number
+  /** Estimates the free heap that a later version needs to convert the state with a function. */
+  readonly conversionBytes?: () => number
   /** Returns true if a snapshot copies the state, even while `copyBytes` is still unknown. */
   readonly isCopied?: () => boolean
   /**

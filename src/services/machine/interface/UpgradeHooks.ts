@@ -3,6 +3,7 @@
  * several versions of the machine, of which one runs. A *switch* to another version is a log entry
  * (`VersionEntries.ts`).
  */
+import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Format } from "./Extensions.ts"
@@ -14,6 +15,16 @@ import type { Format } from "./Extensions.ts"
 export type Trial =
   | { readonly _tag: "Converted"; readonly hash: string }
   | { readonly _tag: "Failed"; readonly problem: string }
+
+export const needsMemory = "the conversion needs more memory: raise --max-old-space-size or the container's limit"
+
+/**
+ * Tells a trial that it must stop, because the heap is about to run out. The switch itself never
+ * stops, because every server must apply it.
+ */
+export const IsHeapShort: Context.Reference<() => boolean> = Context.Reference<() => boolean>("titan/IsHeapShort", {
+  defaultValue: () => () => false
+})
 
 export interface UpgradeHooks {
   /** The program has all versions from `oldest` to `newest`. */

@@ -11,6 +11,7 @@ import * as Predicate from "effect/Predicate"
 import sortedBTree from "sorted-btree"
 import type { Kind } from "../encoding/MapSchema.ts"
 import { sortedMapId } from "../encoding/SchemaLayout.ts"
+import { watch } from "./GrowthWatch.ts"
 import { compare, isKey, noKey } from "./KeyOrder.ts"
 
 // In Node, importing this CommonJS module gives its whole `exports` object. A bundler gives its
@@ -120,7 +121,10 @@ export interface Builder<K, V> {
 export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   const tree = new BTree<K, V>(undefined, compare)
   return {
-    add: (key, value) => void tree.set(key, value),
+    add: (key, value) => {
+      watch.onEntry?.()
+      tree.set(key, value)
+    },
     addNew: (key, value) => !isKey(key) ? noKey : tree.set(key, value) ? undefined : "a SortedMap has a key twice",
     end: () => {
       tally.entries += tree.size - replaced

@@ -11,7 +11,7 @@ import { isOwnKey } from "./OwnTrees.ts"
 
 const primitives = new Set<string>(["String", "Number", "Boolean", "BigInt", "Literal", "Null", "Undefined"])
 
-const isPrimitive = (ast: SchemaAST.AST): boolean =>
+export const isPrimitive = (ast: SchemaAST.AST): boolean =>
   ast._tag === "Union" ? ast.types.every(isPrimitive) : primitives.has(ast._tag)
 
 const tagOf = (ast: SchemaAST.AST): unknown => {

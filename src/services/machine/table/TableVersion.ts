@@ -14,6 +14,7 @@ import * as Pipeable from "effect/Pipeable"
 import * as Predicate from "effect/Predicate"
 import type { Kind } from "../encoding/MapSchema.ts"
 import { tableId } from "../encoding/SchemaLayout.ts"
+import { watch } from "../sorted/GrowthWatch.ts"
 import { tally } from "../sorted/SortedTree.ts"
 import * as LaterWrites from "./LaterWrites.ts"
 import { missing, RowStore, type Visit, type Write } from "./RowStore.ts"
@@ -135,6 +136,7 @@ export class Table<K, V> extends Inspectable.Class {
   }
 
   with(key: K, value: V): Table<K, V> {
+    watch.onEntry?.()
     const store = this.#writable()
     const slot = store.slotOf(key)
     if (slot < 0) tally.entries++
@@ -240,6 +242,7 @@ export const builder = <K, V>(replaced = 0): Builder<K, V> => {
   // The store stays closed, so that a machine's `initial` holds on to no later write.
   const store = new RowStore()
   const add = (key: K, value: V): void => {
+    watch.onEntry?.()
     const slot = store.slotOf(checked(key))
     store.put(slot < 0 ? store.size : slot, checked(key), value)
   }

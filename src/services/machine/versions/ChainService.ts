@@ -33,6 +33,7 @@ import { type Chain, contractsOf } from "../typed/Definition.ts"
 import * as KeyChanges from "../typed/KeyChanges.ts"
 import { KeyMatching } from "./KeyMatching.ts"
 import { RunningVersion } from "./RunningVersion.ts"
+import { functionBytes } from "./VersionConversion.ts"
 
 /**
  * How long a switch of versions may take before the leader counts as stalled. It is long because
@@ -147,6 +148,7 @@ const memoryOf = (running: RunningVersion): NonNullable<NodeHooks["stateInHeap"]
   // needs no converted copy of that state.
   copyBytes: () => isJsonText(running.current.definition.schemas.state) ? 0 : running.current.held.size.objectBytes,
   isCopied: () => !isJsonText(running.current.definition.schemas.state),
+  conversionBytes: () => functionBytes(running.current.held.size),
   pairBytes: () => running.current.held.size.pairBytes,
   addedEntries: () => running.current.held.addedEntries,
   applied: () => running.current.held.applied,

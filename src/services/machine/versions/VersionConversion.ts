@@ -7,12 +7,15 @@ import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
-import { type ConversionEncodings, sorted } from "../encoding/StateEncoding.ts"
+import { type ConversionEncodings, type Encoding, sorted } from "../encoding/StateEncoding.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
+import { IsHeapShort, needsMemory } from "../interface/UpgradeHooks.ts"
 import { timerBytesMax } from "../Limits.ts"
+import * as GrowthWatch from "../sorted/GrowthWatch.ts"
 import * as RangeChecks from "../sorted/RangeChecks.ts"
 import type { Rules } from "../state/LevelRules.ts"
 import * as StateContent from "../state/StateContent.ts"
+import type { TreeSize } from "../state/Tree.ts"
 import type { EventHistory } from "../subscriptions/EventHistory.ts"
 import { commandConverter } from "../typed/Contract.ts"
 import type { Definition } from "../typed/Definition.ts"
@@ -40,15 +43,27 @@ export function* calling<A>(convert: (old: A) => unknown, old: A): Generator<voi
   }
 }
 
-const convertedCopy = ({ content }: Definition, convert: (old: unknown) => unknown, old: unknown, rules: Rules) =>
-  Effect.flatMap(
-    explained("the old state cannot be copied", content.read(content.write(old, rules.encodings.conversion.old))),
-    (copy) =>
-      explained(
-        "the function state failed",
-        SlicedWork.run(RangeChecks.duringSteps(rules.checksRanges, calling(convert, copy)))
-      )
-  )
+const copyOf = (
+  { content }: Definition,
+  value: unknown,
+  encoding: Encoding,
+  kind: "Private" | "Shared",
+  rules: Rules
+) => rules.sharesInConversions ? content.copy(value, encoding, kind) : content.read(content.write(value, encoding))
+
+/**
+ * Calls the program's function with a copy, because it may modify its argument, and the old state
+ * must stay intact if the switch is called off.
+ */
+const convertedCopy = Effect.fnUntraced(
+  function*(previous: Definition, convert: (old: unknown) => unknown, old: unknown, rules: Rules) {
+    const copying = copyOf(previous, old, rules.encodings.conversion.old, "Private", rules)
+    const copy = yield* explained("the old state cannot be copied", copying)
+    const steps = RangeChecks.duringSteps(rules.checksRanges, calling(convert, copy))
+    const watched = GrowthWatch.duringSteps(yield* IsHeapShort, needsMemory, steps)
+    return yield* explained("the function state failed", SlicedWork.run(watched))
+  }
+)
 
 /**
  * Returns true if the next version stores its state as the previous one does, and has no conversion
@@ -59,11 +74,24 @@ const keepsState = ({ schemas: old }: Definition, { conversions, schemas }: Defi
   && (old.state === schemas.state || [old.state, schemas.state].every(StateContent.isJsonText))
 
 /**
- * Returns how many extra copies of the state are in memory during a conversion. One is the argument
- * of the user's conversion function, and one is its result. The memory for both must be free
- * beforehand, because nothing can stop that function halfway.
+ * Estimates the heap that a function `state` needs: its argument, which shares the state's texts,
+ * and a result of the state's size. That memory must be free beforehand, because a function that
+ * doesn't yield can't be stopped halfway.
+ *
+ * The objects of a copy take between half and three quarters of `objectBytes`.
  */
-export const copies = (previous: Definition, next: Definition): number => keepsState(previous, next) ? 0 : 2
+export const functionBytes = ({ objectBytes, textBytes }: TreeSize): number => 2 * 0.75 * objectBytes + textBytes
+
+/** Returns the heap that must be free before a conversion begins. */
+export const neededBytes = (
+  previous: Definition,
+  next: Definition,
+  { rules, size }: { readonly rules: Rules; readonly size: TreeSize }
+): number => {
+  if (!rules.sharesInConversions) return keepsState(previous, next) ? 0 : 2 * (size.objectBytes + size.textBytes)
+  // Without a function, all of the work pauses regularly, and the node stops it if memory is short.
+  return next.conversions?.state === undefined ? 0 : functionBytes(size)
+}
 
 /**
  * Converts the state for the next version. Unless the state is taken over unchanged, the result is
@@ -77,7 +105,7 @@ export const state = (
   rules: Rules
 ): Effect.Effect<unknown, string> => {
   if (keepsState(previous, next)) return Effect.succeed(old)
-  const { content, conversions, version } = next
+  const { conversions, version } = next
   const convert = conversions?.state
   // A conversion removes a field by leaving it out of the schema. Without one, nothing may vanish.
   const keepsExtras = convert === undefined ? rules.encodings.snapshot.keepsExtras : undefined
@@ -86,7 +114,8 @@ export const state = (
     : `the result of the function state does not fit version ${version}`
   return Effect.flatMap(
     convert === undefined ? Effect.succeed(old) : convertedCopy(previous, convert, old, rules),
-    (value) => explained(unfit, content.read(content.write(value, { ...rules.encodings.conversion.next, keepsExtras })))
+    (value) =>
+      explained(unfit, copyOf(next, value, { ...rules.encodings.conversion.next, keepsExtras }, "Shared", rules))
   )
 }
 

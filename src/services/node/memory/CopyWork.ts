@@ -39,6 +39,14 @@ export class CopyWork {
   /** Returns true while work runs that `stop` doesn't end. */
   readonly hasAwaited = (): boolean => this.#awaited > 0
 
+  /**
+   * Tests the heap for work that can't pause to learn the result of a collection. The usage
+   * includes garbage. But V8 collects at the latest halfway between the live objects and the limit,
+   * so the usage passes this mark only if those take more than `heapShareMax`.
+   */
+  readonly isShortNow = (): boolean =>
+    this.#heap !== undefined && this.#heap.used().heap > (1 + heapShareMax) / 2 * this.#heap.max.heap
+
   constructor(heap: Heap | undefined) {
     this.#heap = heap
   }

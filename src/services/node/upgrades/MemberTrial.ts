@@ -8,7 +8,7 @@ import type * as Fiber from "effect/Fiber"
 import { ticked } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import type { Trial, UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
+import { IsHeapShort, needsMemory, type Trial, type UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
 import type { CopyWork } from "../memory/CopyWork.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
@@ -107,10 +107,10 @@ export class MemberTrial {
   #tryIfRoom(): Effect.Effect<Trial> {
     return Effect.suspend((): Effect.Effect<Trial> => {
       const { copyWork, memory } = this.#parts
-      const problem = "the conversion needs more memory: raise --max-old-space-size or the container's limit"
-      const failed: Trial = { _tag: "Failed", problem }
+      const failed: Trial = { _tag: "Failed", problem: needsMemory }
       if (this.#versions.trialBytes() > (memory?.freeBytes ?? Infinity)) return Effect.succeed(failed)
-      const converting = copyWork.run("the conversion of a state", this.#versions.tryNext, { isAwaited: true })
+      const trying = Effect.provideService(this.#versions.tryNext, IsHeapShort, copyWork.isShortNow)
+      const converting = copyWork.run("the conversion of a state", trying, { isAwaited: true })
       return Effect.map(converting, (trial) => trial ?? failed)
     })
   }

@@ -70,7 +70,7 @@ export interface Facts {
  */
 const patienceMsMin = 10_000
 const patienceMsMax = 600_000
-const bytesPerMs = 1000
+const bytesPerMs = 500
 
 /**
  * The pause after a failed conversion. It is long because each trial makes commands wait. It ends

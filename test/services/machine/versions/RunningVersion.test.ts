@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { adopted } from "../../../../src/services/machine/decorators/WrappedMachine.ts"
@@ -8,10 +9,13 @@ import * as Reply from "../../../../src/services/machine/encoding/Reply.ts"
 import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
 import * as TimeEntries from "../../../../src/services/machine/encoding/TimeEntries.ts"
 import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
+import { IsHeapShort, needsMemory } from "../../../../src/services/machine/interface/UpgradeHooks.ts"
 import { chainOf as chainOfMachine } from "../../../../src/services/machine/typed/Definition.ts"
 import * as PlainMachine from "../../../../src/services/named-machines/PlainMachine.ts"
+import * as SortedMap from "../../../../src/services/SortedMap.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { StorageError } from "../../../../src/services/Storage.ts"
+import * as Table from "../../../../src/services/Table.ts"
 import { firstLevel } from "../../../../src/support/Features.ts"
 import { chainOf, commandOf, commandSchemaOf, conversionsTo, versionOf } from "../typed/versions.ts"
 
@@ -105,6 +109,61 @@ describe("a switch", () => {
       yield* apply(switchTo(2), StateMachine.codec(Schema.Int).encode(0))
       assert.strictEqual(state(), 2)
     }))
+
+  it.effect("copies no state for an equal schema, from the level of sharing conversions on", () =>
+    Effect.gen(function*() {
+      const seen: Array<unknown> = []
+      const one = StateMachine.codec(Schema.Int).encode(5)
+      const versionWith = () =>
+        StateMachine.reducer({
+          command: Schema.Int,
+          state: Schema.Array(Schema.Struct({ cents: Schema.Int })),
+          initial: [],
+          apply: (rows, cents) => {
+            const next = [...rows, { cents }]
+            seen.push(next[0])
+            return next
+          }
+        })
+      for (const level of [firstLevel.sharingConversions - 1, firstLevel.sharingConversions]) {
+        const { apply, machine, snapshot, state, versions } = yield* built(
+          StateMachine.upgrade(versionWith(), versionWith())
+        )
+        machine.nodeHooks?.onTitanLevel?.(level, 0)
+        yield* apply(one)
+        yield* snapshot
+        const needsRoom = versions.trialBytes() > 0
+        assert.isAbove(machine.nodeHooks?.stateInHeap?.conversionBytes?.() ?? 0, 0)
+        yield* apply(switchTo(2), one)
+        assert.deepStrictEqual(state(), [{ cents: 5 }, { cents: 5 }])
+        const shares = level === firstLevel.sharingConversions
+        assert.deepStrictEqual([seen.at(-1) === seen.at(-2), needsRoom], [shares, !shares])
+      }
+    }))
+
+  it.effect.each(
+    [
+      ["a Table", (rows: Array<[number, null]>) => Table.fromIterable(rows)],
+      ["a Table row by row", (rows: Array<[number, null]>) => Table.setMany(Table.empty<number, null>(), rows)],
+      ["a SortedMap", (rows: Array<[number, null]>) => SortedMap.fromIterable(rows)],
+      [
+        "an index",
+        (rows: Array<[number, null]>) => rows.map(([id]) => SortedMap.set(SortedMap.empty<number, null>(), id, null))
+      ]
+    ] as const
+  )(
+    "is called off if its function fills the heap with %s, even if it catches the error",
+    ([, fill]) =>
+      Effect.gen(function*() {
+        const rows = Array.from({ length: 1000 }, (_, id): [number, null] => [id, null])
+        const { versions } = yield* built(
+          upgraded({ state: () => ({ total2: Result.try(() => fill(rows))._tag.length }) })
+        )
+        const trial = yield* Effect.provideService(versions.tryNext, IsHeapShort, () => true)
+        assert.include(trial._tag === "Failed" && trial.problem, needsMemory)
+        assert.strictEqual((yield* versions.tryNext)._tag, "Converted")
+      })
+  )
 
   it.effect("changes the roles, limits, hashes and audit", () =>
     Effect.gen(function*() {

@@ -108,7 +108,7 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
     const heap = new FakeHeap()
     return Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...program(first) })
-      yield* add(cluster, first, 250_000)
+      yield* add(cluster, first, 450_000)
       const third = PlainMachine.upgrade(
         PlainMachine.upgrade(first, first),
         { ...second, version: 3 },
@@ -121,7 +121,7 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
       assert.include(status?.failure, "--max-old-space-size")
       heap.max.heap *= 2
       yield* deploy(cluster, third)
-      assert.strictEqual(yield* add(cluster, third), 250_010)
+      assert.strictEqual(yield* add(cluster, third), 450_010)
     }).pipe(Effect.provideService(HeapSource, () => Effect.as(Effect.sync(() => heap.collect(600_000)), heap)))
   })
 })
