@@ -26,6 +26,7 @@ import * as CachePromises from "./promise/Cache.ts"
 import * as CircuitBreakerPromises from "./promise/CircuitBreaker.ts"
 import * as Cron from "./promise/Cron.ts"
 import { callSite, forCaller } from "./promise/Errors.ts"
+import type { StateOptions } from "./promise/History.ts"
 import type * as InMemory from "./promise/InMemoryCluster.ts"
 import * as Locks from "./promise/Locks.ts"
 import * as JobPromises from "./promise/Queue.ts"
@@ -35,7 +36,7 @@ import type * as Serve from "./promise/Serve.ts"
 import * as DatabasePromises from "./promise/sql/Database.ts"
 import * as StateMachines from "./promise/StateMachines.ts"
 import * as Store from "./promise/Store.ts"
-import type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
+import type { PlainMachine, State } from "./services/named-machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
 // ---- For applications
@@ -85,7 +86,9 @@ export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts
 
 // ---- For servers in a program, and their state machines
 
+export type { StateOptions } from "./promise/History.ts"
 export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
+export { HistoryError } from "./server/history/HistoryError.ts"
 export { dropEvents } from "./services/machine/subscriptions/DroppedEvents.ts"
 export type { CommandContext } from "./services/named-machines/PlainContext.ts"
 export { type PlainMachine, upgrade } from "./services/named-machines/PlainMachine.ts"
@@ -323,6 +326,42 @@ export const serve = async (
   const client = clientOf(runtime, options.machines)
   client.closing.addEventListener("abort", onClosing)
   return { ...client, ...server, stopped }
+}
+
+/**
+ * Resolves with the state that the machine `name` had at a moment, converted to its newest version.
+ * It needs only the cluster's archive: it reads the last snapshot before that moment, and runs
+ * `apply` on the commands in between.
+ *
+ * **Details**
+ *
+ * Rejects with a `HistoryError` if the archive doesn't cover the moment, or if the log shows that
+ * the servers had another `apply`.
+ *
+ * **Example** (A counter at the end of 3 March)
+ *
+ * ```ts no-run
+ * import { stateAt } from "titan-raft/promise"
+ *
+ * const counter = { initial: { visits: 0 }, apply: (state: { visits: number }) => ++state.visits }
+ *
+ * const { visits } = await stateAt("counter", counter, { archive: "archive", at: "2027-03-03T23:59:59.999+01:00" })
+ * console.log(visits)
+ * ```
+ *
+ * @category running
+ * @since 0.8.0
+ */
+export const stateAt = async <M extends PlainMachine>(
+  name: string,
+  machine: M,
+  options: StateOptions
+): Promise<State<M>> => {
+  const site = callSite()
+  const servers = await import("./promiseServers.ts")
+  return await servers.stateAt(name, machine, options).catch((error: unknown) => {
+    throw options.signal?.aborted === true ? options.signal.reason : forCaller(error, site)
+  }) as State<M>
 }
 
 /**

@@ -7,6 +7,7 @@
  * that the program doesn't use. So `promise.ts` dynamically imports only this file, which every
  * program with a server uses.
  */
+export { stateAt } from "./promise/History.ts"
 export { start } from "./promise/Serve.ts"
 
 export const loadInMemory = () => import("./testing/InMemory.ts")

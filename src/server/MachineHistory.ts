@@ -4,23 +4,23 @@
  * @since 0.6.0
  */
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../domain/Entry.ts"
-import { Archive, type ArchiveError } from "../features/archive/Archive.ts"
-import * as ArchiveLocation from "../features/archive/places/ArchiveLocation.ts"
+import type { Archive } from "../features/archive/Archive.ts"
 import type { Implementation, Procedure, Request } from "../services/Machine.ts"
-import { CommandUnreadable } from "../services/machine/compatibility/CommandGuard.ts"
-import { definitionsOf } from "../services/machine/typed/Definition.ts"
+import { type Chain, definitionsOf } from "../services/machine/typed/Definition.ts"
 import * as KnownOptions from "../services/options/KnownOptions.ts"
-import { StorageError } from "../services/Storage.ts"
-import { HistoryError, notKept, unreadable } from "./history/HistoryError.ts"
+import { explained, isRefusal } from "./history/Failures.ts"
+import type { HistoryError } from "./history/HistoryError.ts"
+import { type Moment, timeOf } from "./history/Moments.ts"
+import * as PastState from "./history/PastState.ts"
 import * as Replayer from "./history/Replayer.ts"
 import * as Sources from "./history/Sources.ts"
 import { Steps } from "./history/Steps.ts"
 
 export { HistoryError } from "./history/HistoryError.ts"
+export type { Moment } from "./history/Moments.ts"
 
 /**
  * The source and the range of a replay. Give either `archive` or `directory`.
@@ -37,11 +37,11 @@ export interface Options {
    */
   readonly directory?: string | undefined
   /**
-   * The first and the last log index to replay. By default, the replay covers all entries of the
-   * source.
+   * The first and the last log index or time to replay. Times need an `archive`. By default, the
+   * replay covers all entries of the source.
    */
-  readonly from?: LogIndex | undefined
-  readonly to?: LogIndex | undefined
+  readonly from?: Moment | undefined
+  readonly to?: Moment | undefined
   /**
    * Set this to true if the servers ran this machine as their `stateMachine`, without the store.
    */
@@ -79,6 +79,13 @@ export type Outcome<P extends Procedure> = P extends unknown ?
 export interface Change<S> {
   /** The log index of the entry. All timers that one entry fires have the same index. */
   readonly index: LogIndex
+  /**
+   * The leader's time for this entry, in milliseconds since 1970. It is `undefined` if the log has
+   * none, as for a switch of versions in a cluster without an archive.
+   *
+   * @since 0.8.0
+   */
+  readonly timeMs: number | undefined
   /** The version whose handlers ran. */
   readonly version: number
   readonly before: S
@@ -173,61 +180,45 @@ const optionNames: KnownOptions.Names<Options> = {
   upgrade: true
 }
 
+const isDescending = ([first = 0, second = first]: ReadonlyArray<number>): boolean => second < first
+
 const check = (options: Options): void => {
   KnownOptions.check(options, optionNames, "a replay")
-  const { alone = false, archive, directory, from = 1, to = from, upgrade = false } = options
+  const { alone = false, archive, directory, from, to, upgrade = false } = options
   if ((archive === undefined) === (directory === undefined)) {
     throw new TypeError("a replay needs either archive or directory")
   }
-  if (archive !== undefined && typeof archive !== "string" && !Predicate.hasProperty(archive, "list")) {
-    throw new TypeError("archive must be a directory, s3://BUCKET/PREFIX or the service of an Archive")
-  }
+  if (archive !== undefined) Sources.checkArchive(archive)
   if (directory !== undefined && (typeof directory !== "string" || directory === "")) {
     throw new TypeError("directory must be the path of a server's data directory")
   }
   if (![alone, upgrade].every(Predicate.isBoolean)) throw new TypeError("alone and upgrade must be true or false")
-  if (![from, to].every(Number.isSafeInteger) || from < 1 || to < from) {
+  if (directory !== undefined && Sources.hasTime(options)) {
+    throw new TypeError("with a directory, from and to must be indices of the log. A time needs an archive")
+  }
+  const indices = [from, to].filter(Predicate.isNumber)
+  if (!indices.every((index) => Number.isSafeInteger(index) && index >= 1) || isDescending(indices)) {
     throw new TypeError("from and to must be indices of the log, and to must not be below from")
   }
-}
-
-const sourceOf = ({ archive, directory = "", ...range }: Options) => {
-  if (archive === undefined) return Sources.ofDirectory(directory, range)
-  const layer = typeof archive === "string" ? ArchiveLocation.layer(archive) : Layer.succeed(Archive, archive)
-  return Effect.flatMap(
-    Layer.build(layer),
-    (services) => Effect.provide(Effect.flatMap(Archive, (opened) => Sources.ofArchive(opened, range)), services)
+  const nowMs = Date.now()
+  const times = Object.entries({ from, to }).flatMap(([option, end]) =>
+    end === undefined || typeof end === "number" ? [] : timeOf(option, end, nowMs)
   )
+  if (isDescending(times)) throw new TypeError("to must not be earlier than from")
 }
 
-const startsMax = 10
+const sourceOf = ({ archive, directory = "", from, to }: Options) =>
+  archive === undefined
+    ? Sources.ofDirectory(directory, { from, to } as Sources.Range)
+    : Effect.flatMap(Sources.openArchive(archive), (opened) => Sources.ofArchive(opened, { from, to }))
 
-/**
- * Turns an error into a `HistoryError`. Any advice on how to repair a server is replaced with
- * advice that fits a replay.
- */
-const explained = (
-  error: ArchiveError | CommandUnreadable | HistoryError | StorageError,
-  isAlone: boolean,
-  snapshots: ReadonlyArray<LogIndex>
-): HistoryError => {
-  if (error instanceof HistoryError) return error
-  if ("problem" in error && error.problem !== undefined) {
-    const advice = isAlone ? ", and pass alone: true only if it ran without the store" : ""
-    const starts = snapshots.slice(-startsMax).map((index) => index + 1).join(", ")
-    const later = starts && `. Or begin after a later snapshot, with one of these as from: ${starts}`
-    return unreadable(`${error.problem}. Replay with the program that ran then${advice}${later}`)
-  }
-  return "reason" in error && error.reason === "NotRestorable" ? notKept(error.message) : unreadable(error.message)
+type AnyMachine = Pick<Implementation<unknown, unknown, Procedure, Procedure, unknown>, "definition">
+
+const chainOf = (machine: AnyMachine): Chain => {
+  const chain = definitionsOf(machine)
+  if (chain !== undefined && "definition" in machine) return chain
+  throw new TypeError("a replay needs a Machine with its handlers, such as Stock.implement(options)(handlers)")
 }
-
-/**
- * Returns true for the errors that a machine throws as defects when it can't continue, for example
- * at an unreadable command. Such a defect stops a server, but a replay turns it into an ordinary
- * failure.
- */
-const isRefusal = (defect: unknown): defect is CommandUnreadable | HistoryError | StorageError =>
-  [CommandUnreadable, HistoryError, StorageError].some((kind) => defect instanceof kind)
 
 /**
  * Streams each command of a machine with its result, and the states before and after it. A command
@@ -268,25 +259,67 @@ export const replay: {
     machine: Implementation<Id, S, C, Q, E>,
     options: Options
   ): Stream.Stream<Command<S, C, E> | Switch<S>, HistoryError>
-} = (
-  machine: Pick<Implementation<unknown, unknown, Procedure, Procedure, unknown>, "definition">,
-  options: Options
-): never => {
-  const chain = definitionsOf(machine)
-  if (chain === undefined || !("definition" in machine)) {
-    throw new TypeError("a replay needs a Machine with its handlers, such as Stock.implement(options)(handlers)")
-  }
+} = (machine: AnyMachine, options: Options): never => {
+  const chain = chainOf(machine)
   check(options)
   const { definition } = machine
-  const { alone: isAlone = false, from = 0, upgrade = false } = options
+  const { alone: isAlone = false, upgrade = false } = options
   let snapshots: ReadonlyArray<LogIndex> = []
   return Stream.unwrap(Effect.gen(function*() {
     const source = yield* sourceOf(options)
     snapshots = source.checks.flatMap((one) => "snapshot" in one && one.index < source.last ? [one.index] : [])
     const steps = new Steps(chain, definition)
-    return yield* Replayer.run(source, { name: definition.name, isAlone, chain, steps, from, upgrade })
+    const range = { from: source.from, mayBeEmpty: Sources.hasTime(options) }
+    return yield* Replayer.run(source, { name: definition.name, isAlone, chain, steps, upgrade, ...range })
   })).pipe(
     Stream.catchDefect((defect) => isRefusal(defect) ? Stream.fail(defect) : Stream.die(defect)),
     Stream.mapError((error) => explained(error, isAlone, snapshots))
   ) as never
+}
+
+/**
+ * The archive and the moment for `stateAt`.
+ *
+ * @category options
+ * @since 0.8.0
+ */
+export interface StateOptions extends Pick<Options, "alone"> {
+  /** A directory, `s3://BUCKET/PREFIX`, or your own `Archive`. */
+  readonly archive: string | Archive["Service"]
+  /** A time or a log index. The state includes the commands of that millisecond or index. */
+  readonly at: Moment
+}
+
+/**
+ * Returns the state that a machine had at a moment, converted to the machine's newest version. It
+ * reads the archive's last snapshot before that moment, and runs your handlers on the commands in
+ * between.
+ *
+ * **Details**
+ *
+ * Fails with `NotKept` if the archive doesn't cover the moment, and with `Differs` if the log shows
+ * that the servers had other handlers.
+ *
+ * **Example** (A balance at the end of 3 March)
+ *
+ * ```ts
+ * import { type Machine, MachineHistory } from "titan-raft"
+ *
+ * const balanceThen = <Id, C extends Machine.Procedure, Q extends Machine.Procedure>(
+ *   account: Machine.Implementation<Id, number, C, Q>
+ * ) => MachineHistory.stateAt(account, { archive: "archive", at: "2027-03-03T23:59:59.999+01:00" })
+ * ```
+ *
+ * @category running
+ * @since 0.8.0
+ */
+export const stateAt = <Id, S, C extends Procedure, Q extends Procedure, E>(
+  machine: Implementation<Id, S, C, Q, E>,
+  options: StateOptions
+): Effect.Effect<S, HistoryError> => {
+  const chain = chainOf(machine as AnyMachine)
+  KnownOptions.check<StateOptions>(options, { archive: true, at: true, alone: true }, "stateAt")
+  const { alone: isAlone = false, archive, at } = options
+  if (!Predicate.isBoolean(isAlone)) throw new TypeError("alone must be true or false")
+  return PastState.at({ name: machine.definition.name, chain, isAlone }, archive, at) as Effect.Effect<S, HistoryError>
 }

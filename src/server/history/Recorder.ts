@@ -26,7 +26,7 @@ import { StorageError } from "../../services/Storage.ts"
 import { areSame } from "../../support/Bytes.ts"
 import { levelMax } from "../../support/Features.ts"
 import { type HistoryError, unreadable } from "./HistoryError.ts"
-import type { AnyStep, Steps } from "./Steps.ts"
+import type { AnyStep, Place, Steps } from "./Steps.ts"
 
 interface Applied {
   readonly reply: Uint8Array
@@ -139,6 +139,10 @@ export class Recorder {
     return this.#recorded.running
   }
 
+  #placeAt(index: number): Place {
+    return { index, timeMs: this.running.current.timers.timeMs }
+  }
+
   #noteSkipped({ command, index }: Committed, reply: Uint8Array): void {
     if (Reply.isUnreadable(reply) && isFramed(CommandLevels.read(command).content)) this.firstSkipped ??= index
   }
@@ -160,7 +164,7 @@ export class Recorder {
     const isSwitch = !upgrade && VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
     return Effect.map(this.#recorded.applyShown(entry), ({ reply, runs }) => {
       this.#noteSkipped(entry, reply)
-      for (const run of runs) this.steps.push(steps.ofRun(index, run))
+      for (const run of runs) this.steps.push(steps.ofRun(this.#placeAt(index), run))
       const after = { version: running.number, state: running.current.held.state }
       if (isSwitch && after.version > before.version) this.steps.push(steps.ofSwitch(index, before, after))
       return reply
@@ -214,7 +218,7 @@ export class Recorder {
       ? (yield* tried.applyShown({ ...entry, command: bytes.success })).runs
       : [skipped(first as Run, state, bytes.failure)]
     if (isTime(command)) this.#compareTimers(index, runs, recorded, tried.running.current.held.state)
-    else for (const run of runs) this.steps.push(steps.ofComparison(index, run, first))
+    else for (const run of runs) this.steps.push(steps.ofComparison(this.#placeAt(index), run, first))
     return reply
   })
 
@@ -224,11 +228,12 @@ export class Recorder {
    */
   #compareTimers(index: number, runs: ReadonlyArray<Run>, recorded: ReadonlyArray<Run>, state: unknown): void {
     const { steps } = this.#options
+    const place = this.#placeAt(index)
     const keyOf = (run: Run): string => Result.getOrElse(steps.converted(run, run.bytes), () => []).join()
     const unpaired = new Map<string, Array<Run>>(Object.entries(Arr.groupBy(recorded, keyOf)))
-    for (const run of runs) this.steps.push(steps.ofComparison(index, run, unpaired.get(keyOf(run))?.shift()))
+    for (const run of runs) this.steps.push(steps.ofComparison(place, run, unpaired.get(keyOf(run))?.shift()))
     for (const was of [...unpaired.values()].flat()) {
-      this.steps.push(steps.ofComparison(index, skipped(was, state, "the new version fires no such timer here"), was))
+      this.steps.push(steps.ofComparison(place, skipped(was, state, "the new version fires no such timer here"), was))
     }
   }
 }

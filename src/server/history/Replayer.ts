@@ -15,6 +15,7 @@ import * as References from "effect/References"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
+import { type BatchTime, timeOf } from "../../features/archive/uploading/Marks.ts"
 import type { Service } from "../../services/machine/interface/MachineService.ts"
 import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
 import { restoreContent } from "../../services/node/apply/Applier.ts"
@@ -33,6 +34,8 @@ import { droppedSessions, statesOf, Verified, Verifier } from "./Verifier.ts"
 export interface Options extends RecorderOptions {
   readonly name: string
   readonly isAlone: boolean
+  /** True if a range without commands is a valid answer, as for a day on which nothing happened. */
+  readonly mayBeEmpty?: boolean
 }
 
 /**
@@ -42,7 +45,7 @@ export interface Options extends RecorderOptions {
 const blockEntries = 32
 
 /** Creates a copy of the machine, and restores it from a snapshot's content. */
-const restored = Effect.fnUntraced(function*(options: Options, content: Content) {
+export const restored = Effect.fnUntraced(function*(options: Options, content: Content) {
   const { isAlone, name } = options
   const recorder = new Recorder(options)
   const { service } = recorder
@@ -73,7 +76,7 @@ function* tasksOf(entries: ReadonlyArray<Entry>, checks: Array<Check>): Generato
 }
 
 /** Suppresses the machine's log lines about failed commands, because the steps report them. */
-const quietly = Effect.provideService(References.MinimumLogLevel, "None")
+export const quietly = Effect.provideService(References.MinimumLogLevel, "None")
 
 const tasksIn = ({ checks, entries }: Source) => {
   const left = [...checks]
@@ -161,6 +164,26 @@ const skipping = (index: LogIndex): string =>
   `the schema refuses the command of entry ${index}, so it has no step, and further ones may be missing too. `
   + "If you have edited a check since, replay with the former schema"
 
+/** `names` are the machines that the cluster had, and `when` says at which moment. */
+export const noMachine = (name: string, names: Iterable<string>, when = ""): HistoryError => {
+  const others = listed([...names].filter((other) => databaseOf(other) === undefined)) || "none"
+  const advice = `Check the name and the ${when ? "moment" : "range"}. If it ran without the store, pass alone: true`
+  return notKept(`the cluster had no machine ${name}${when}; it had ${others}. ${advice}`)
+}
+
+/**
+ * Returns a function that takes consecutive blocks, and gives the time of each entry's batch. A
+ * leader without an archive logs no such times, so a time holds only for its own term.
+ */
+const batchTimes = (): (block: ReadonlyArray<Entry>) => ReadonlyArray<number | undefined> => {
+  let latest: BatchTime | undefined
+  return (block) =>
+    block.map((entry) => {
+      latest = timeOf(entry) ?? latest
+      return latest?.term === entry.term ? latest.timeMs : undefined
+    })
+}
+
 export const run = Effect.fnUntraced(function*(
   source: Source,
   options: Options
@@ -169,6 +192,7 @@ export const run = Effect.fnUntraced(function*(
   const state: Replay.State = { sessions, level, index: source.base }
   const verifiedAt = yield* verifiedFor(source, options)
   const range = `the entries ${Math.max(options.from, source.base + 1)} to ${source.last}`
+  const timesOf = batchTimes()
   let hasSteps = false
   const perform = Effect.fnUntraced(function*(task: ReadonlyArray<Entry> | Check) {
     const verified = yield* "index" in task ? verifiedAt(task.index, true) : verifiedAt(state.index + 1, false)
@@ -178,9 +202,13 @@ export const run = Effect.fnUntraced(function*(
     yield* quietly(Replay.applyBlock(machine, state, task))
     if (!hadSkipped && recorder.firstSkipped !== undefined) yield* Effect.logWarning(skipping(recorder.firstSkipped))
     hasSteps ||= recorder.steps.length > 0
+    const times = timesOf(task)
     return recorder.steps.splice(0).map((step): AnyStep =>
       Object.assign(
         step,
+        // Prefer the time by which the archive finds a moment, so that a step's time leads back to
+        // that step.
+        { timeMs: times[Math.max(step.index - first, 0)] ?? step.timeMs },
         { isStateVerified: verified.isState(Math.max(step.index, first)) },
         step._tag !== "Switch" && verified.ofCommand(step.index, Math.max(step.index, first))
       )
@@ -190,12 +218,11 @@ export const run = Effect.fnUntraced(function*(
   // empty stream would suggest that the commands which the caller looks for never ran.
   const checkFound = Effect.suspend(() => {
     if (hasSteps) return Effect.void
-    if (names.has(options.name)) return Effect.fail(notKept(`${range} have no command of the machine ${options.name}`))
-    const others = listed([...names].filter((name) => databaseOf(name) === undefined)) || "none"
-    const advice = "Check the name and the range. If it ran without the store, pass alone: true"
-    return Effect.fail(notKept(`the cluster had no machine ${options.name}; it had ${others}. ${advice}`))
+    if (!names.has(options.name)) return Effect.fail(noMachine(options.name, names))
+    if (options.mayBeEmpty === true) return Effect.void
+    return Effect.fail(notKept(`${range} have no command of the machine ${options.name}`))
   })
-  yield* Effect.logInfo(beginning(source, range, options.from))
+  if (options.from <= source.last) yield* Effect.logInfo(beginning(source, range, options.from))
   return tasksIn(source).pipe(
     Stream.flatMap((task) => Stream.fromIterableEffect(perform(task))),
     Stream.onEnd(checkFound)

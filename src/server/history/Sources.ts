@@ -1,11 +1,15 @@
 /** Reads a snapshot and the committed entries after it, from an archive or a data directory. */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Predicate from "effect/Predicate"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
-import type { Archive, ArchiveError } from "../../features/archive/Archive.ts"
+import { Archive, type ArchiveError } from "../../features/archive/Archive.ts"
+import * as ArchiveLocation from "../../features/archive/places/ArchiveLocation.ts"
 import * as ArchivedSnapshot from "../../features/archive/reading/ArchivedSnapshot.ts"
 import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
 import * as HistoryChoice from "../../features/archive/reading/HistoryChoice.ts"
@@ -19,6 +23,7 @@ import type { Checksums } from "../../services/node/checksums/Checksums.ts"
 import { findExpected } from "../../services/node/recovery/CheckedReplay.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { type HistoryError, notKept, unreadable } from "./HistoryError.ts"
+import * as Moments from "./Moments.ts"
 
 export type Content = Stream.Stream<Uint8Array, StorageError>
 
@@ -34,6 +39,8 @@ export interface Source {
   /** The index of the last entry that the snapshot includes. The entries follow up to `last`. */
   readonly base: LogIndex
   readonly last: LogIndex
+  /** The first index that yields steps. Earlier entries only bring the state up to date. */
+  readonly from: LogIndex
   /**
    * The number of entries after `last` that are left out, because they may be uncommitted. Only a
    * data directory has such entries.
@@ -45,9 +52,17 @@ export interface Source {
   readonly checks: ReadonlyArray<Check>
 }
 
+/** The ends of a replay, as its caller has given them. */
+export interface Ends {
+  readonly from?: Moments.Moment | undefined
+  readonly to?: Moments.Moment | undefined
+}
+
 export interface Range {
   readonly from?: LogIndex | undefined
   readonly to?: LogIndex | undefined
+  /** True if the range may have no entries, as between two times. `from` is then `to + 1`. */
+  readonly mayBeEmpty?: boolean
 }
 
 /** A stretch of history: a snapshot at the index `first`, and the entries after it up to `last`. */
@@ -59,7 +74,8 @@ type Span = Pick<Periods.Period, "first" | "last">
  */
 const spanFor = <S extends Span>(place: string, spans: ReadonlyArray<S>, end: LogIndex, range: Range) => {
   const { from = (spans[0]?.first ?? 0) + 1, to = end } = range
-  const found = spans.find(({ first, last }) => first < from && from <= to && to <= last)
+  const fromMax = range.mayBeEmpty === true ? to + 1 : to
+  const found = spans.find(({ first, last }) => first < from && from <= fromMax && to <= last)
   if (found !== undefined) return Effect.succeed({ span: found, from, to })
   const kept = spans.filter(({ first, last }) => first < last).map(({ first, last }) => `${first + 1} to ${last}`)
   const advice = `It has ${kept.join(", and after a gap ")}; choose from and to within one such range`
@@ -72,10 +88,41 @@ const spanFor = <S extends Span>(place: string, spans: ReadonlyArray<S>, end: Lo
 const isWithin = (base: LogIndex, to: LogIndex, endsInPack: boolean) => ({ index }: Pick<Check, "index">): boolean =>
   base < index && (endsInPack ? index < to : index <= to)
 
+/** Throws a `TypeError` unless the option `archive` has one of its forms. */
+export const checkArchive = (archive: unknown): void => {
+  if (typeof archive !== "string" && !Predicate.hasProperty(archive, "list")) {
+    throw new TypeError("archive must be a directory, s3://BUCKET/PREFIX or the service of an Archive")
+  }
+}
+
+/** Opens the archive that the option `archive` names, until the scope closes. */
+export const openArchive = (archive: string | Archive["Service"]) =>
+  typeof archive === "string"
+    ? Effect.map(Layer.build(ArchiveLocation.layer(archive)), Context.get(Archive))
+    : Effect.succeed(archive)
+
+/** Returns the log index for an end of a range. A range includes the entries at both its times. */
+const indexFor = Effect.fnUntraced(function*(archive: Archive["Service"], end: "from" | "to", given?: Moments.Moment) {
+  if (given === undefined) return undefined
+  const { index, timeMs } = yield* Moments.resolve(end, given)
+  if (timeMs === undefined) return index
+  const periods = yield* Moments.requireCovered(archive, { timeMs })
+  const lastAt = (ms: number) => Effect.map(ArchiveReader.open(archive, { timeMs: ms }), ({ log }) => log.last.index)
+  if (end === "to") return yield* lastAt(timeMs)
+  return 1 + (periods.find(({ fromMs }) => fromMs === timeMs)?.first ?? (yield* lastAt(timeMs - 1)))
+})
+
+export const hasTime = ({ from, to }: Ends): boolean => [from, to].some((end) => typeof (end ?? 0) !== "number")
+
 export const ofArchive = Effect.fnUntraced(function*(
   archive: Archive["Service"],
-  range: Range
+  ends: Ends
 ): Effect.fn.Return<Source, ArchiveError | HistoryError> {
+  const range: Range = {
+    from: yield* indexFor(archive, "from", ends.from),
+    to: yield* indexFor(archive, "to", ends.to),
+    mayBeEmpty: hasTime(ends)
+  }
   const listing = yield* HistoryChoice.only(archive)
   const { from, span, to } = yield* spanFor(archive.location, Periods.of(listing), Periods.lastIndex(listing), range)
   const opened = yield* ArchiveReader.open(archive, { index: to }, from - 1, range.to === undefined)
@@ -92,7 +139,7 @@ export const ofArchive = Effect.fnUntraced(function*(
       ({ message }) => new StorageError({ reason: "Failed", path: later.name, message })
     )
   }))
-  return { base, last: to, omitted: 0, content, entries: log.entries, checks }
+  return { base, from: range.from ?? 0, last: to, omitted: 0, content, entries: log.entries, checks }
 })
 
 export const ofDirectory = Effect.fnUntraced(function*(
@@ -137,6 +184,7 @@ export const ofDirectory = Effect.fnUntraced(function*(
   const cut = packUpTo(to, entries.slice(to - base, last - base).find(({ payload }) => payload._tag !== "Noop"))
   return {
     base,
+    from: range.from ?? 0,
     last: to,
     omitted: range.to === undefined ? base + entries.length - to : 0,
     content,

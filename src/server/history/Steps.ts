@@ -28,7 +28,11 @@ import { unreadable } from "./HistoryError.ts"
 export interface AnyStep {
   readonly _tag: string
   readonly index: LogIndex
+  readonly timeMs?: number | undefined
 }
+
+/** The log index of a step, and the time that its handler was given. */
+export type Place = Pick<AnyStep, "index" | "timeMs">
 
 interface Versioned {
   readonly version: number
@@ -72,7 +76,7 @@ export class Steps {
   /** Caches the latest converted state, because one step's `state` is the next step's `before`. */
   #latest: Versioned & { readonly converted: unknown } | undefined
 
-  constructor(chain: Chain, definition: Previous<never>) {
+  constructor(chain: Chain, definition?: Previous<never>) {
     this.#chain = chain
     this.#newest = Arr.lastNonEmpty(chain)
     this.#schemas = versionSchemasOf(chain)
@@ -95,7 +99,8 @@ export class Steps {
     })
   }
 
-  #stateOf({ state, version }: Versioned): unknown {
+  /** Converts a state to the newest version. */
+  stateOf({ state, version }: Versioned): unknown {
     if (this.#latest?.version === version && Object.is(this.#latest.state, state)) return this.#latest.converted
     let converted = state
     for (const [{ content }, next] of Arr.zip(this.#chain, this.#chain.slice(1))) {
@@ -120,7 +125,7 @@ export class Steps {
     const lazy = (one: Versioned): PropertyDescriptor => ({
       enumerable: true,
       get: () =>
-        Result.getOrThrowWith(Result.try(() => this.#stateOf(one)), (cause) =>
+        Result.getOrThrowWith(Result.try(() => this.stateOf(one)), (cause) =>
           unreadable(
             `the state of version ${one.version} at entry ${step.index} can't be converted `
               + `(${Reply.describe(cause)}). To read it, replay that version alone`
@@ -166,11 +171,12 @@ export class Steps {
     return Result.match(this.converted(run, run.bytes), { onSuccess: decode, onFailure: () => run.command })
   }
 
-  ofRun(index: LogIndex, run: Run): AnyStep {
+  ofRun({ index, timeMs }: Place, run: Run): AnyStep {
     const { before, isTimer, outcome, state, version } = run
     const step = {
       _tag: isTimer ? "Timer" : "Command",
       index,
+      timeMs,
       version,
       command: this.#commandOf(run),
       result: this.resultOf(run),
@@ -184,8 +190,8 @@ export class Steps {
    * Returns the step of a replay with `upgrade`. `run` is the newest version's run of a command,
    * and `was` is the run of the same command in the version that the cluster ran.
    */
-  ofComparison(index: LogIndex, run: Run, was: Run | undefined): AnyStep {
-    const step = this.ofRun(index, { ...run, command: this.#commandOf(run), version: this.#newest.version })
+  ofComparison(place: Place, run: Run, was: Run | undefined): AnyStep {
+    const step = this.ofRun(place, { ...run, command: this.#commandOf(run), version: this.#newest.version })
     return Object.assign(step, {
       recorded: was && this.resultOf(was),
       recordedEvents: was === undefined ? [] : this.#eventsOf(was),

@@ -255,7 +255,8 @@ const protocolOf = (machine: PlainMachine): typeof ofFirstVersion => {
   return known
 }
 
-type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ...Array<unknown>] ? S : M["initial"]
+export type State<M extends PlainMachine> = Parameters<M["apply"]> extends [infer S, ...Array<unknown>] ? S
+  : M["initial"]
 
 /**
  * Makes the next version of a plain state machine, for a cluster that runs the previous one.

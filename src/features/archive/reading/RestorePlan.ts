@@ -29,10 +29,10 @@ export const empty = (location: string): ArchiveError =>
       "until their first upload"
   )
 
-const describeMoment = ({ index, timeMs }: Moment): string =>
+export const describeMoment = ({ index, timeMs }: Moment): string =>
   timeMs !== undefined ? formatTime(timeMs) : index !== undefined ? `revision ${index}` : "the end"
 
-const covers = ({ first, fromMs, last, toMs }: Period, { index, timeMs }: Moment): boolean =>
+export const covers = ({ first, fromMs, last, toMs }: Period, { index, timeMs }: Moment): boolean =>
   timeMs !== undefined ? fromMs <= timeMs && timeMs <= toMs : index !== undefined && first <= index && index <= last
 
 /** The most periods of a history, or revisions, that one message lists. */

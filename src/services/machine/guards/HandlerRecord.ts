@@ -35,8 +35,19 @@ interface Version extends Pick<VersionSchema, "schemas"> {
   readonly text: HandlerText
 }
 
-const refusal = ({ marks, version }: HandlerEntries.Marks, own: Version, edited: ReadonlyArray<string>) => {
-  const items = edited.map((tag) => JSON.stringify(`${tag} ${own.text.marks().get(tag)?.own} = ${marks[tag]}`))
+/** Returns the procedures whose handlers have another text than the recorded one. */
+const editedIn = (own: Version, { marks }: HandlerEntries.Marks): ReadonlyArray<string> =>
+  Object.entries(marks).flatMap(([tag, mark]) => {
+    const found = own.text.marks().get(tag)
+    return found === undefined || found.own === mark || found.same.includes(mark) ? [] : [tag]
+  })
+
+const itemsOf = (own: Version, record: HandlerEntries.Marks): ReadonlyArray<string> =>
+  editedIn(own, record).map((tag) => JSON.stringify(`${tag} ${own.text.marks().get(tag)?.own} = ${record.marks[tag]}`))
+
+const refusal = (record: HandlerEntries.Marks, own: Version, edited: ReadonlyArray<string>) => {
+  const { version } = record
+  const items = itemsOf(own, record)
   const handlers = edited.length === 1 ? "handler" : "handlers"
   const { next, options } = UpgradeAdvice.forEdit(own, version + 1, edited)
   return new StorageError({
@@ -104,11 +115,14 @@ export class HandlerRecord {
   /** Returns the error for a program that has edited a handler since `record`. */
   problemWith(record: HandlerEntries.Marks): StorageError | undefined {
     const own = this.isEnforced ? this.#versionOf(record.version) : undefined
-    const edited = Object.entries(record.marks).flatMap(([tag, mark]) => {
-      const found = own?.text.marks().get(tag)
-      return found === undefined || found.own === mark || found.same.includes(mark) ? [] : [tag]
-    })
+    const edited = own === undefined ? [] : editedIn(own, record)
     return own === undefined || edited.length === 0 ? undefined : refusal(record, own, edited)
+  }
+
+  /** Returns an item of `sameHandlers` for each handler that this program has edited. */
+  editsSince(record: HandlerEntries.Marks): ReadonlyArray<string> {
+    const own = this.#versionOf(record.version)
+    return own === undefined ? [] : itemsOf(own, record)
   }
 
   /** Adds the marks of new procedures. Throws if this program has edited a recorded handler. */

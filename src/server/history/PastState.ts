@@ -1,0 +1,157 @@
+/**
+ * Computes the state that a machine had at one moment: restores a snapshot, and applies the entries
+ * up to that moment. Unlike a replay, it keeps no steps and needs only one copy of the machine.
+ *
+ * No snapshot follows the moment to compare the state with. So the program is checked as at the
+ * start of a restored server (`EditedHandlers.ts`): by the marks of the handlers, and by the
+ * checksums of results, events and states that the leader has logged.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import type { Entry, LogIndex } from "../../domain/Entry.ts"
+import type { Archive } from "../../features/archive/Archive.ts"
+import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
+import { describeMoment } from "../../features/archive/reading/RestorePlan.ts"
+import * as HandlerEntries from "../../services/machine/encoding/HandlerEntries.ts"
+import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
+import * as Reply from "../../services/machine/encoding/Reply.ts"
+import type { HandlerRecord } from "../../services/machine/guards/HandlerRecord.ts"
+import { type Chain, chainOf } from "../../services/machine/typed/Definition.ts"
+import { type PlainMachine, reducerOf } from "../../services/named-machines/PlainMachine.ts"
+import * as EditedHandlers from "../../services/node/recovery/EditedHandlers.ts"
+import * as Replay from "../../services/node/recovery/Replay.ts"
+import { firstLevel } from "../../support/Features.ts"
+import { explained, isRefusal } from "./Failures.ts"
+import { HistoryError, unreadable } from "./HistoryError.ts"
+import * as Moments from "./Moments.ts"
+import type { Recorder } from "./Recorder.ts"
+import * as Replayer from "./Replayer.ts"
+import * as Sources from "./Sources.ts"
+import { Steps } from "./Steps.ts"
+
+export interface Target {
+  readonly name: string
+  readonly chain: Chain
+  readonly isAlone: boolean
+  /** Below this feature level, the servers ran the handlers in a way that a replay doesn't have. */
+  readonly levelMin?: number
+}
+
+export const ofPlain = (name: string, machine: PlainMachine): Target => ({
+  name,
+  chain: chainOf(reducerOf(machine)),
+  isAlone: false,
+  levelMin: firstLevel.strictDrafts
+})
+
+type Source = Pick<Sources.Source, "base" | "content" | "entries">
+
+const differs = (problem: string): HistoryError =>
+  new HistoryError({
+    reason: "Differs",
+    message: `${problem}. Use the handlers that ran then, with their version of each function that they call`
+  })
+
+/** Returns the error for a program that has edited one of the recorded handlers. */
+const findEdit = (handlers: HandlerRecord): HistoryError | undefined => {
+  const [bytes] = handlers.capture()
+  const record = bytes && HandlerEntries.decode(bytes)
+  const edits = record?._tag === "Marks" ? handlers.editsSince(record) : []
+  if (edits.length === 0) return undefined
+  const { message } = differs("the servers had another text for a handler")
+  return new HistoryError({
+    reason: "Differs",
+    message: `${message}. If only a bundler or a rename has changed the text, add this to the options of that version: `
+      + `sameHandlers: [${edits.join(", ")}]`
+  })
+}
+
+/** Makes the replay die when it runs a handler that may not do what the servers did. */
+const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): void => {
+  const { handlers } = recorder.running
+  let isChecked = false
+  recorder.observe = ({ command, index }, runs) => {
+    if (HandlerEntries.isMarked(command)) isChecked = false
+    if (runs.length === 0 || isChecked) return
+    if ((state.level?.level ?? 0) < levelMin) {
+      throw unreadable(`entry ${index} ran below feature level ${levelMin}. Restore a server from the archive instead`)
+    }
+    const edit = findEdit(handlers)
+    if (edit !== undefined) throw edit
+    isChecked = true
+  }
+}
+
+/** Returns the machine's own entries, in the form that they would have if it ran alone. */
+const ownEntries = (name: string, entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
+  entries.flatMap((entry) => {
+    const bytes = entry.payload._tag === "Command" ? NamedRequests.requestFor(name, entry.payload.bytes) : undefined
+    return bytes === undefined ? [] : { ...entry, payload: { _tag: "Command", bytes } }
+  })
+
+/** Returns the machine after the last entry of the source. `when` names that moment in errors. */
+const replayed = Effect.fnUntraced(
+  function*(target: Target, { base, content, entries }: Source, when: string) {
+    const { chain, isAlone, name } = target
+    const options = { ...target, steps: new Steps(chain), from: Infinity, upgrade: false }
+    const { level, machine, names, recorder, running, sessions } = yield* Replayer.restored(options, content)
+    const state: Replay.State = { sessions, level, index: base }
+    guard(recorder, state, target.levelMin)
+    const own = isAlone ? entries : Stream.map(entries, (some) => ownEntries(name, some))
+    const [check] = yield* EditedHandlers.findStateChecks(recorder.service, own)
+    const differsAt = (what: string, index: LogIndex): HistoryError =>
+      differs(`up to entry ${index}, these handlers compute ${what} than the servers did`)
+    const apply = Effect.fnUntraced(function*(block: ReadonlyArray<Entry>) {
+      const count = (check?.index ?? 0) - state.index
+      if (check === undefined || count <= 0 || count > block.length) {
+        return yield* Replay.applyBlock(machine, state, block)
+      }
+      yield* Replay.applyBlock(machine, state, block.slice(0, count))
+      yield* Effect.mapError(check.run, () => differsAt("another state", check.index))
+      yield* Replay.applyBlock(machine, state, block.slice(count))
+    })
+    yield* Stream.runForEach(entries, apply)
+    const { current, number, outcomes } = running
+    if (outcomes.differsAt !== undefined) return yield* differsAt("other results or events", outcomes.differsAt)
+    if (!names.has(name)) return yield* Replayer.noMachine(name, names, ` at ${when}`)
+    if (number !== current.definition.version) {
+      return yield* unreadable(`at ${when}, the machine had version ${number}. Use the program that ran then`)
+    }
+    return current
+  },
+  Replayer.quietly,
+  Effect.catchDefect((defect) => isRefusal(defect) ? Effect.fail(defect) : Effect.die(defect))
+)
+
+/**
+ * Returns the state at a moment of an archive, converted to the machine's newest version. Throws a
+ * `TypeError` for an invalid archive or moment.
+ */
+export const at = (
+  target: Target,
+  location: string | Archive["Service"],
+  given: Moments.Moment
+): Effect.Effect<unknown, HistoryError> => {
+  Sources.checkArchive(location)
+  if (!Number.isSafeInteger(given)) Moments.timeOf("at", given, Date.now())
+  return Effect.gen(function*() {
+    const archive = yield* Sources.openArchive(location)
+    const moment = yield* Moments.resolve("at", given)
+    yield* Moments.requireCovered(archive, moment)
+    const when = describeMoment(moment)
+    const { definition: { version }, held: { state } } = yield* ArchiveReader.read(
+      archive,
+      moment,
+      ({ content, log, snapshot }) =>
+        replayed(target, { base: snapshot.last.index, content, entries: log.entries }, when)
+    )
+    return yield* Effect.try({
+      try: () => new Steps(target.chain).stateOf({ state, version }),
+      catch: (cause) =>
+        unreadable(
+          `the state of version ${version} at ${when} can't be converted (${Reply.describe(cause)}). `
+            + "To read it, pass that version alone"
+        )
+    })
+  }).pipe(Effect.scoped, Effect.mapError((error) => explained(error, target.isAlone)))
+}
