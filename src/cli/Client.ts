@@ -361,7 +361,7 @@ export const read = (
  * Prints one line: JSON with `--json`, otherwise `text`. `JSON.stringify` leaves some control
  * characters unescaped, so `visible` escapes them, which doesn't change the JSON's meaning.
  */
-export const print = (given: Flags, value: unknown, text: string): Effect.Effect<void> =>
+export const print = (given: Pick<Flags, "json">, value: unknown, text: string): Effect.Effect<void> =>
   Console.log(given.json ? visible(JSON.stringify(value)) : text)
 
 /** Writes unchanged bytes to stdout, followed by a line break on a terminal. */

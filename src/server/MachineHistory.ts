@@ -214,7 +214,7 @@ const sourceOf = ({ archive, directory = "", from, to }: Options) =>
 
 type AnyMachine = Pick<Implementation<unknown, unknown, Procedure, Procedure, unknown>, "definition">
 
-const chainOf = (machine: AnyMachine): Chain => {
+const chainOf = (machine: object): Chain => {
   const chain = definitionsOf(machine)
   if (chain !== undefined && "definition" in machine) return chain
   throw new TypeError("a replay needs a Machine with its handlers, such as Stock.implement(options)(handlers)")
@@ -317,7 +317,7 @@ export const stateAt = <Id, S, C extends Procedure, Q extends Procedure, E>(
   machine: Implementation<Id, S, C, Q, E>,
   options: StateOptions
 ): Effect.Effect<S, HistoryError> => {
-  const chain = chainOf(machine as AnyMachine)
+  const chain = chainOf(machine)
   KnownOptions.check<StateOptions>(options, { archive: true, at: true, alone: true }, "stateAt")
   const { alone: isAlone = false, archive, at } = options
   if (!Predicate.isBoolean(isAlone)) throw new TypeError("alone must be true or false")

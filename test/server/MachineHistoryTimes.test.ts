@@ -154,7 +154,7 @@ describe("the state at a moment is refused", () => {
     { machines: { tally: adding(1) } },
     Effect.fnUntraced(function*({ archive, cluster }) {
       const tally = yield* clientOf(Tally, cluster.client)
-      for (let i = 0; i < 2; i++) yield* Effect.andThen(tally.Add(), pause)
+      for (let i = 0; i < 4; i++) yield* Effect.andThen(tally.Add(), pause)
       return { archive, at: (yield* all(replay(adding(1), { archive }))).at(-1)?.index ?? 0 }
     })
   )))
@@ -167,7 +167,7 @@ describe("the state at a moment is refused", () => {
       assert.strictEqual(reason, "Differs")
       const sameHandlers = JSON.parse(/sameHandlers: (.*)$/.exec(message)?.[1] ?? assert.fail(message))
       const same = Tally.implement({ state: Schema.Int, initial: 0, sameHandlers })(handlers)
-      assert.strictEqual(yield* stateAt(same, options), 2)
+      assert.strictEqual(yield* stateAt(same, options), 4)
     }))
 
   it.effect("if a handler with the same text computes other results", () =>

@@ -87,26 +87,12 @@ const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token
     )
   )
 
-/** Saves the backup of the first server that sends a complete one. */
-const save = (flags: Flags) =>
-  askInTurn(flags, (url, security) => from(url, flags, security), (reasons, isPassing) => {
-    const other = isPassing && flags.consistency !== "stale"
-      ? ". With --consistency stale, a server sends the state that it has, even without a majority"
-      : ""
-    const target = describeTarget(flags.file)
-    return `no server sent a complete backup, and nothing was written to ${target}: ${reasons}${other}`
-  })
-
-export const command = Command.make("save", {
-  file: Argument.String("FILE").pipe(
-    Argument.withDescription(
-      "File for the backup, readable only by its owner. An existing file is replaced only once the new backup is complete and on disk. A pipe, or - for standard output, receives data as it arrives: use it only if the exit code is 0"
-    )
-  ),
+/** The flags of a command that gets a backup from a running cluster. */
+export const clusterFlags = {
   consistency: Flag.Literals("consistency", ["follower", "stale"]).pipe(
     Flag.withDefault("follower"),
     Flag.withDescription(
-      "follower: include every write acknowledged before; stale: save what the server has, even if the cluster has lost its majority; default follower"
+      "follower: include every write acknowledged before; stale: take what the server has, even if the cluster has lost its majority; default follower"
     )
   ),
   ...Client.flags,
@@ -116,10 +102,36 @@ export const command = Command.make("save", {
       "How long a server may send no data, and how long to wait for a leader, in milliseconds; default 60000 and 10000 (TITAN_TIMEOUT_MS)"
     )
   )
-}, (given) =>
+}
+
+export interface ClusterFlags extends Omit<Flags, "file" | "timeoutMs" | "waitMs"> {
+  readonly timeoutMs: Option.Option<number>
+}
+
+/**
+ * Saves the backup of the first server that sends a complete one. `target` names the command's
+ * output in the error.
+ */
+export const save = (given: ClusterFlags, file: string, target: string = describeTarget(file)) => {
+  const limits = Option.map(given.timeoutMs, (ms) => ({ timeoutMs: ms, waitMs: ms }))
+  const flags: Flags = { ...given, ...Option.getOrElse(limits, () => defaultLimits), file }
+  return askInTurn(flags, (url, security) => from(url, flags, security), (reasons, isPassing) => {
+    const other = isPassing && flags.consistency !== "stale"
+      ? ". With --consistency stale, a server sends the state that it has, even without a majority"
+      : ""
+    return `no server sent a complete backup, and nothing was written to ${target}: ${reasons}${other}`
+  })
+}
+
+export const command = Command.make("save", {
+  file: Argument.String("FILE").pipe(
+    Argument.withDescription(
+      "File for the backup, readable only by its owner. An existing file is replaced only once the new backup is complete and on disk. A pipe, or - for standard output, receives data as it arrives: use it only if the exit code is 0"
+    )
+  ),
+  ...clusterFlags
+}, (flags) =>
   Effect.gen(function*() {
-    const limits = Option.map(given.timeoutMs, (ms) => ({ timeoutMs: ms, waitMs: ms }))
-    const flags = { ...given, ...Option.getOrElse(limits, () => defaultLimits) }
     if (flags.file === "") return yield* usageError("FILE: expected a name")
     const mistake = MistypedPaths.problemOf("FILE", flags.file)
     if (mistake !== undefined) return yield* usageError(mistake)
@@ -129,7 +141,7 @@ export const command = Command.make("save", {
         `FILE ${flags.file}: a backup cannot be printed on a terminal; name a file, or redirect the output`
       )
     }
-    const { head, snapshot: { last, sizeBytes }, url } = yield* save(flags)
+    const { head, snapshot: { last, sizeBytes }, url } = yield* save(flags, flags.file)
     const json = {
       file: flags.file,
       clusterId: head.clusterId,

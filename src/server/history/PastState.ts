@@ -15,12 +15,16 @@ import { describeMoment } from "../../features/archive/reading/RestorePlan.ts"
 import * as HandlerEntries from "../../services/machine/encoding/HandlerEntries.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
+import type { SchemaLayout } from "../../services/machine/encoding/SchemaLayout.ts"
 import type { HandlerRecord } from "../../services/machine/guards/HandlerRecord.ts"
+import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { type Chain, chainOf } from "../../services/machine/typed/Definition.ts"
 import { type PlainMachine, reducerOf } from "../../services/named-machines/PlainMachine.ts"
 import * as EditedHandlers from "../../services/node/recovery/EditedHandlers.ts"
 import * as Replay from "../../services/node/recovery/Replay.ts"
+import { StorageError } from "../../services/Storage.ts"
 import { firstLevel } from "../../support/Features.ts"
+import { messageOf } from "../../support/Properties.ts"
 import { explained, isRefusal } from "./Failures.ts"
 import { HistoryError, unreadable } from "./HistoryError.ts"
 import * as Moments from "./Moments.ts"
@@ -154,4 +158,39 @@ export const at = (
         )
     })
   }).pipe(Effect.scoped, Effect.mapError((error) => explained(error, target.isAlone)))
+}
+
+/**
+ * A snapshot and the entries after it. This and `Stored` hold no Effect values, because `titan`
+ * passes them to a program's own copy of this module (`ProgramModule.ts`).
+ */
+export interface PlainSource extends Pick<Sources.Source, "base" | "last"> {
+  readonly isAlone: boolean
+  readonly content: AsyncIterable<Uint8Array>
+  readonly entries: AsyncIterable<ReadonlyArray<Entry>>
+}
+
+/** A state of the version that ran, in the form that a snapshot of this release would store. */
+export interface Stored {
+  readonly version: number
+  readonly layout: SchemaLayout | undefined
+  readonly content: AsyncIterable<Uint8Array>
+}
+
+/** Resolves with the state after the last entry of the source, or rejects with a `HistoryError`. */
+export const stored = (target: Target, { base, content, entries, last }: PlainSource): Promise<Stored> => {
+  const streamOf = <A>(items: AsyncIterable<A>): Stream.Stream<A, StorageError> =>
+    Stream.fromAsyncIterable(
+      items,
+      (cause) => new StorageError({ reason: "Failed", path: "", message: messageOf(cause) })
+    )
+  return replayed(target, { base, content: streamOf(content), entries: streamOf(entries) }, `revision ${last}`).pipe(
+    Effect.map(({ definition, format, held }) => ({
+      version: definition.version,
+      layout: format.state,
+      content: Stream.toAsyncIterable(definition.content.write(held.state, latestEncodings.snapshot))
+    })),
+    Effect.mapError((error) => explained(error, false)),
+    Effect.runPromise
+  )
 }
