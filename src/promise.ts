@@ -88,7 +88,7 @@ export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts
 
 export type { StateOptions } from "./promise/History.ts"
 export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
-export { HistoryError } from "./server/history/HistoryError.ts"
+export { HistoryError } from "./services/errors/HistoryError.ts"
 export { dropEvents } from "./services/machine/subscriptions/DroppedEvents.ts"
 export type { CommandContext } from "./services/named-machines/PlainContext.ts"
 export { type PlainMachine, upgrade } from "./services/named-machines/PlainMachine.ts"

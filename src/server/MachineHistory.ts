@@ -19,7 +19,7 @@ import * as Replayer from "./history/Replayer.ts"
 import * as Sources from "./history/Sources.ts"
 import { Steps } from "./history/Steps.ts"
 
-export { HistoryError } from "./history/HistoryError.ts"
+export { HistoryError } from "../services/errors/HistoryError.ts"
 export type { Moment } from "./history/Moments.ts"
 
 /**

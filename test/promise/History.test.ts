@@ -6,9 +6,12 @@ import { expect, vi } from "vitest"
 import { HistoryError, serve, stateAt, upgrade } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 
-const adding = (factor: number) => ({
+const adding = (factor: number, result = 0) => ({
   initial: { total: 0 },
-  apply: (state: { total: number }, cents: number) => void (state.total += factor * cents)
+  apply: (state: { total: number }, cents: number) => {
+    state.total += factor * cents
+    return result
+  }
 })
 
 it.live("stateAt gives a plain machine's earlier state, and refuses what the servers didn't compute", () =>
@@ -49,9 +52,10 @@ it.live("stateAt gives a plain machine's earlier state, and refuses what the ser
       await expect(stateAt("till", till, { archive, at: "2000-01-01T00:00Z" })).rejects.toBeInstanceOf(HistoryError)
       await expect(stateAt("till", till, { archive, at: "2027-03-03" })).rejects.toThrow(/zone/)
       await expect(stateAt("till", till, { archive, at, signal: AbortSignal.abort("stop") })).rejects.toBe("stop")
-      // This handler has the same text and results, so only the state's checksum can reveal it.
+      // These handlers have the recorded text, so only the leader's checksums can reveal them.
       await soon(async () => {
         const later = await archivedNow()
         await expect(stateAt("till", adding(2), { archive, at: later })).rejects.toThrow(/compute another state/)
+        await expect(stateAt("till", adding(1, 1), { archive, at: later })).rejects.toThrow(/compute other results/)
       })
     })))

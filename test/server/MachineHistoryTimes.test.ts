@@ -132,7 +132,11 @@ it.effect("the state at a moment needs nothing before the nearest snapshot, unle
     const copy = ArchiveMemory.make()
     for (const [name, bytes] of archive.objects) copy.objects.set(name, Uint8Array.from(bytes))
     const read: Array<string> = []
-    const watched = { ...copy, get: (name: string) => (read.push(name), copy.get(name)) }
+    const get = (name: string) => {
+      read.push(name)
+      return copy.get(name)
+    }
+    const watched = { ...copy, get }
     const asked = stateAt(Second, { archive: watched, at: new Date(timeOf(2)) })
     assert.strictEqual((yield* asked).total, 7)
     const [base = "", ...others] = new Set(read.filter((name) => name.includes("/base/")))
@@ -149,13 +153,13 @@ describe("the state at a moment is refused", () => {
   })
   const implement = Tally.implement({ state: Schema.Int, initial: 0 })
   const Sum = (sum: number) => Result.succeed(sum)
-  const adding = (step: number) => implement({ Add: (sum) => Result.succeed({ state: sum + step, result: step }), Sum })
+  const TallyLive = implement({ Add: (sum) => Result.succeed({ state: sum + 1, result: 1 }), Sum })
   const recording = Effect.runSync(Effect.cached(inCluster(
-    { machines: { tally: adding(1) } },
+    { machines: { tally: TallyLive } },
     Effect.fnUntraced(function*({ archive, cluster }) {
       const tally = yield* clientOf(Tally, cluster.client)
-      for (let i = 0; i < 4; i++) yield* Effect.andThen(tally.Add(), pause)
-      return { archive, at: (yield* all(replay(adding(1), { archive }))).at(-1)?.index ?? 0 }
+      for (let i = 0; i < 2; i++) yield* Effect.andThen(tally.Add(), pause)
+      return { archive, at: (yield* all(replay(TallyLive, { archive }))).at(-1)?.index ?? 0 }
     })
   )))
 
@@ -167,11 +171,8 @@ describe("the state at a moment is refused", () => {
       assert.strictEqual(reason, "Differs")
       const sameHandlers = JSON.parse(/sameHandlers: (.*)$/.exec(message)?.[1] ?? assert.fail(message))
       const same = Tally.implement({ state: Schema.Int, initial: 0, sameHandlers })(handlers)
-      assert.strictEqual(yield* stateAt(same, options), 4)
+      assert.strictEqual(yield* stateAt(same, options), 2)
     }))
-
-  it.effect("if a handler with the same text computes other results", () =>
-    Effect.flatMap(recording, (options) => assertRefused(stateAt(adding(2), options), "Differs", /other results/)))
 
   it.effect("if the cluster had no such machine", () =>
     Effect.flatMap(

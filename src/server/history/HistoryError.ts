@@ -1,31 +1,7 @@
-/**
- * The error of a replay, which runs a state machine's past commands again from an archive or a data
- * directory.
- */
-import * as Schema from "effect/Schema"
-import * as ErrorIdentity from "../../services/errors/ErrorIdentity.ts"
+/** Makes the errors of a replay. */
+import { HistoryError } from "../../services/errors/HistoryError.ts"
 
-/**
- * A replay of a state machine's past commands has failed. It has changed no data. Its source is the
- * archive or data directory that it reads.
- *
- * **Details**
- *
- * - `NotKept`: the source lacks a part of the requested range of entries, or that range has no
- *   command of the machine.
- * - `Differs`: this program's handlers compute other states, results or events than the servers
- *   did.
- * - `Unreadable`: the source is damaged or doesn't answer, or this program can't run its commands.
- *
- * @category errors
- * @since 0.6.0
- */
-export class HistoryError extends Schema.TaggedError<HistoryError>()("HistoryError", {
-  reason: Schema.Literals(["NotKept", "Differs", "Unreadable"]),
-  message: Schema.String
-}) {}
-
-ErrorIdentity.share({ HistoryError })
+export { HistoryError }
 
 export const notKept = (message: string): HistoryError => new HistoryError({ reason: "NotKept", message })
 

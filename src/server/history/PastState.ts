@@ -56,6 +56,9 @@ const differs = (problem: string): HistoryError =>
     message: `${problem}. Use the handlers that ran then, with their version of each function that they call`
   })
 
+const differsAt = (what: string, index: LogIndex): HistoryError =>
+  differs(`up to entry ${index}, these handlers compute ${what} than the servers did`)
+
 /** Returns the error for a program that has edited one of the recorded handlers. */
 const findEdit = (handlers: HandlerRecord): HistoryError | undefined => {
   const [bytes] = handlers.capture()
@@ -103,8 +106,6 @@ const replayed = Effect.fnUntraced(
     guard(recorder, state, target.levelMin)
     const own = isAlone ? entries : Stream.map(entries, (some) => ownEntries(name, some))
     const [check] = yield* EditedHandlers.findStateChecks(recorder.service, own)
-    const differsAt = (what: string, index: LogIndex): HistoryError =>
-      differs(`up to entry ${index}, these handlers compute ${what} than the servers did`)
     const apply = Effect.fnUntraced(function*(block: ReadonlyArray<Entry>) {
       const count = (check?.index ?? 0) - state.index
       if (check === undefined || count <= 0 || count > block.length) {
@@ -177,13 +178,14 @@ export interface Stored {
   readonly content: AsyncIterable<Uint8Array>
 }
 
+const streamOf = <A>(items: AsyncIterable<A>): Stream.Stream<A, StorageError> =>
+  Stream.fromAsyncIterable(
+    items,
+    (cause) => new StorageError({ reason: "Failed", path: "", message: messageOf(cause) })
+  )
+
 /** Resolves with the state after the last entry of the source, or rejects with a `HistoryError`. */
 export const stored = (target: Target, { base, content, entries, last }: PlainSource): Promise<Stored> => {
-  const streamOf = <A>(items: AsyncIterable<A>): Stream.Stream<A, StorageError> =>
-    Stream.fromAsyncIterable(
-      items,
-      (cause) => new StorageError({ reason: "Failed", path: "", message: messageOf(cause) })
-    )
   return replayed(target, { base, content: streamOf(content), entries: streamOf(entries) }, `revision ${last}`).pipe(
     Effect.map(({ definition, format, held }) => ({
       version: definition.version,

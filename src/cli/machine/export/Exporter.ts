@@ -25,7 +25,8 @@ import * as BackupSource from "../../data/BackupSource.ts"
 import * as Moment from "../../data/Moment.ts"
 import { warnOfForks, withAllHistories } from "../../data/OtherHistories.ts"
 import * as SnapshotSave from "../../data/SnapshotSave.ts"
-import { CommandFailed, failed, notMet, usageError } from "../../ExitCodes.ts"
+import { type CommandFailed, failed, notMet, usageError } from "../../ExitCodes.ts"
+import { failure } from "../../sql/Export.ts"
 import * as StandardError from "../../text/StandardError.ts"
 import * as StandardOutput from "../../text/StandardOutput.ts"
 import * as ProgramModule from "./ProgramModule.ts"
@@ -80,7 +81,7 @@ const print = Effect.fnUntraced(function*<E>({ content, layout, version }: Store
 const noMachine = (name: string, machines: ReadonlyArray<string>, revision: number): CommandFailed => {
   const others = listed(machines.filter((other) => databaseOf(other) === undefined)) || "none"
   const message = `the cluster had no machine ${name} at revision ${revision}; it had ${others}`
-  return new CommandFailed({ exitCode: notMet, tag: "NotFound", message })
+  return failure(notMet, "NotFound", message)
 }
 
 /** Reads the whole source once, so that damage and a wrong name show before the first line. */
@@ -118,11 +119,11 @@ const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, na
   return printed ?? (yield* new StoredState.NeedsProgram({ problem: "the snapshot has no state of the machine" }))
 })
 
+const toFailed = (error: unknown): CommandFailed => failure(failed, "HistoryError", messageOf(error))
+
 const printReplayed = Effect.fnUntraced(function*(examined: Examined, replay: ProgramModule.Replay) {
   const { base, name, revision } = examined
   yield* tell(`running the handlers up to revision ${revision}`)
-  const toFailed = (error: unknown): CommandFailed =>
-    new CommandFailed({ exitCode: failed, tag: "HistoryError", message: messageOf(error) })
   const content = yield* Stream.toAsyncIterableEffect(examined.content)
   const entries = yield* Stream.toAsyncIterableEffect(examined.entries)
   const source = { base, last: revision, isAlone: name === undefined, content, entries }

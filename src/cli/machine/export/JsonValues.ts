@@ -37,26 +37,28 @@ const timeOf = (time: DateTime.DateTime): number | string => {
 
 const storedTime = (schema: Schema.Codec<DateTime.DateTime, unknown>) => {
   const { decode } = codec(schema)
-  return (stored: Uint8Array | Times.Irregular): number | string =>
-    timeOf(stored instanceof Uint8Array ? decode(stored) : Times.fromIrregular(stored))
+  return (stored: unknown): number | string =>
+    timeOf(stored instanceof Uint8Array ? decode(stored) : Times.fromIrregular(stored as Times.Irregular))
 }
 
-const durationOf = (time: bigint | number): object => {
+const durationOf = (time: unknown): object => {
   if (typeof time === "bigint") return { _tag: "Nanos", value: String(time) }
-  return Number.isFinite(time) ? { _tag: "Millis", value: time } : { _tag: time > 0 ? "Infinity" : "NegativeInfinity" }
+  return Number.isFinite(time)
+    ? { _tag: "Millis", value: time }
+    : { _tag: time === Infinity ? "Infinity" : "NegativeInfinity" }
 }
 
 /** The conversions for the boxes without parts, by their types. */
-const scalars: ReadonlyMap<string, (stored: never) => unknown> = new Map(Object.entries({
-  Date: isoOf,
-  DateTimeUtc: storedTime(Schema.DateTimeUtc),
-  DateTimeZoned: storedTime(Schema.DateTimeZoned),
-  Time: storedTime(Schema.DateTimeUtc),
-  Duration: durationOf,
-  BigDecimal: ([value, scale]: readonly [bigint, number]) => BigDecimal.format(BigDecimal.make(value, scale)),
-  RegExp: ([source, flags]: Parts) => ({ source, flags }),
-  Omitted: () => undefined
-}))
+const scalars = new Map<string, (stored: unknown) => unknown>([
+  ["Date", (ms) => isoOf(Number(ms))],
+  ["DateTimeUtc", storedTime(Schema.DateTimeUtc)],
+  ["DateTimeZoned", storedTime(Schema.DateTimeZoned)],
+  ["Time", storedTime(Schema.DateTimeUtc)],
+  ["Duration", durationOf],
+  ["BigDecimal", (parts) => BigDecimal.format(BigDecimal.make(...parts as [value: bigint, scale: number]))],
+  ["RegExp", (parts) => ({ source: (parts as Parts)[0], flags: (parts as Parts)[1] })],
+  ["Omitted", () => undefined]
+])
 
 /** Removes the boxes that only say how a value was stored. */
 export const opened = (tree: unknown): unknown => {
@@ -141,7 +143,7 @@ export class JsonValues {
 
   #ofBox({ type, value }: Box, place: Place): unknown {
     const scalar = scalars.get(type)
-    if (scalar !== undefined) return scalar(value as never)
+    if (scalar !== undefined) return scalar(value)
     const [side, part] = value as readonly [number?, unknown?]
     if (side === undefined) return { _tag: "None" }
     const generic = this.membersOf(place, "Generic").find((one) => one?._tag === "Generic" && one.type === type)
