@@ -11,10 +11,13 @@ import * as Arguments from "../layers/kv/Arguments.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import { SettingsError } from "../services/errors/RaftErrors.ts"
 import * as PlainMachine from "../services/named-machines/PlainMachine.ts"
+import type { BatchConsumerOptions } from "../services/procedures/Consumer.ts"
+import { marking } from "../services/procedures/HandlerCommands.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import { untilAnswered, waitWarning } from "../services/retries/Retry.ts"
 import { StartBarrier } from "../services/retries/StartBarrier.ts"
 import type { Emitted, EventOptions, Positioned, ReadOptions } from "../services/StateMachine.ts"
+import * as Consumers from "./Consumers.ts"
 import { forCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises, streamWithOnlySignal } from "./Runner.ts"
 
@@ -59,6 +62,19 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
    * If events would be missing, the iterator rejects instead of skipping them.
    */
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
+  /**
+   * Gives the machine's events to `handler` in batches, at least once and in order. Call it on every
+   * server, with the client from `serve`; `handler` runs only on the leader. If it throws, it gets
+   * the same batch again after a growing pause. The cluster stores under `name` how far this consumer
+   * has got, and keeps all later events. The promise resolves when the client is closed.
+   *
+   * @since 0.8.0
+   */
+  readonly consume: (
+    name: string,
+    options: BatchConsumerOptions & Abortable,
+    handler: Consumers.Handler<PlainMachine.Event<M>>
+  ) => Promise<void>
 }
 
 /**
@@ -92,19 +108,22 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 /** The machines that this program serves itself, if it has a server. */
 export type Served = Readonly<Record<string, PlainMachine.PlainMachine>> | undefined
 
+const servedAs = (served: Served, name: string): PlainMachine.PlainMachine | undefined =>
+  served !== undefined && Object.hasOwn(served, name) ? served[name] : undefined
+
 /**
  * Returns the definition that this program's own server has, for a client that was given none.
  * Returns `undefined` for version 1, which needs none.
  */
 const definitionIn = (served: Served, name: string): PlainMachine.PlainMachine | "UnknownVersion" | undefined => {
-  const machine = served !== undefined && Object.hasOwn(served, name) ? served[name] : undefined
+  const machine = servedAs(served, name)
   if (machine === undefined) return "UnknownVersion"
   return (machine.version ?? 1) > 1 ? machine : undefined
 }
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
-  { followStarted, iterate, run }: Pick<Promises, "followStarted" | "iterate" | "run">,
+  { followStarted, iterate, run, untilSettled, workUntilClosed }: Promises,
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>,
   served: Served
 ) => {
@@ -123,17 +142,22 @@ export const make = (
     const used = definition ?? definitionIn(served, name) as M | "UnknownVersion" | undefined
     const starts = barriers.get(name) ?? new StartBarrier()
     barriers.set(name, starts)
-    const machine = Effect.map(
-      Effect.promise(() => runtime.context()),
-      (context) =>
-        withStarts<M>(
-          PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name, used),
-          starts
-        )
-    )
+    const client = Effect.map(Effect.promise(() => runtime.context()), Context.get(RaftClient))
+    const on = (raft: RaftClient["Service"]) => PlainMachine.on<M, ProposeError, ReadError>(raft, name, used)
+    const machine = Effect.map(client, (raft) => withStarts<M>(on(raft), starts))
     return {
-      propose: (command, options) =>
-        run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command)), "propose"), options),
+      propose: (command, options) => {
+        const proposed = Effect.flatMap(machine, ({ propose }) => propose(command))
+        // A full backlog must not refuse the commands of the consumer that works it off.
+        const exempted = () => Effect.flatMap(client, (raft) => on(marking(raft)).propose(command))
+        const sent = Consumers.isInHandler() ? Effect.catchTag(proposed, "DiskFull", exempted) : proposed
+        return run(onlySignal(() => sent, "propose"), options)
+      },
+      consume: (consumer, options, handler) =>
+        workUntilClosed({ kind: "consumer", name: consumer }, (_, others = options) => {
+          const parts = { machine: name, served: servedAs(served, name), name: consumer, handler, untilSettled }
+          return Effect.flatMap(client, (raft) => Consumers.run({ ...parts, raft, options: others }))
+        }, options),
       read: (question, options) =>
         run((_, others) => {
           const answer = Effect.flatMap(machine, ({ read }) => read(question, others))
