@@ -2,9 +2,10 @@
 import { Effect, Layer, Schema } from "effect"
 import { HttpApiBuilder } from "effect/http-api"
 import { RpcSerialization, RpcServer } from "effect/rpc"
-import { Machine } from "titan-raft"
+import { Database, Machine } from "titan-raft"
 import { AuthLive } from "./auth.ts"
-import { Api, KeyReused, Rpcs, User } from "./protocol.ts"
+import { statementOf } from "./history.ts"
+import { Api, KeyReused, Rpcs, Unavailable, User } from "./protocol.ts"
 import { Wallet } from "./wallet.ts"
 
 const isKeyReused = (error: unknown) => Schema.is(Machine.MachineError)(error) && error.reason === "KeyReused"
@@ -13,25 +14,37 @@ const isKeyReused = (error: unknown) => Schema.is(Machine.MachineError)(error) &
 const asUser = <A, E>(call: (account: string) => Effect.Effect<A, E>) =>
   Effect.mapError(User.use(call), (error) => isKeyReused(error) ? new KeyReused() : error)
 
-const AccountsLive = HttpApiBuilder.group(Api, "accounts", (handlers) =>
-  Effect.map(Wallet.client, (wallet) =>
-    handlers
-      .handle(
-        "deposit",
-        ({ headers, payload }) =>
-          asUser((account) => wallet.Deposit({ ...payload, account, key: headers["idempotency-key"] }))
-      )
-      .handle(
-        "withdraw",
-        ({ headers, payload }) =>
-          asUser((account) => wallet.Withdraw({ ...payload, account, key: headers["idempotency-key"] }))
-      )
-      .handle(
-        "transfer",
-        ({ headers, payload }) =>
-          asUser((account) => wallet.Transfer({ ...payload, account, key: headers["idempotency-key"] }))
-      )
-      .handle("balance", () => User.use((account) => wallet.Balance({ account })))))
+const AccountsLive = HttpApiBuilder.group(
+  Api,
+  "accounts",
+  (handlers) =>
+    Effect.map(Effect.all([Wallet.client, Database.named("history")]), ([wallet, history]) =>
+      handlers
+        .handle(
+          "deposit",
+          ({ headers, payload }) =>
+            asUser((account) => wallet.Deposit({ ...payload, account, key: headers["idempotency-key"] }))
+        )
+        .handle(
+          "withdraw",
+          ({ headers, payload }) =>
+            asUser((account) => wallet.Withdraw({ ...payload, account, key: headers["idempotency-key"] }))
+        )
+        .handle(
+          "transfer",
+          ({ headers, payload }) =>
+            asUser((account) => wallet.Transfer({ ...payload, account, key: headers["idempotency-key"] }))
+        )
+        .handle("balance", () => User.use((account) => wallet.Balance({ account })))
+        .handle(
+          "statement",
+          ({ query }) =>
+            User.use((account) => statementOf(wallet, history, account, query.before)).pipe(
+              Effect.tapError(Effect.logWarning),
+              Effect.mapError(() => new Unavailable())
+            )
+        ))
+)
 
 const RpcsLive = Rpcs.toLayer(Effect.map(Wallet.client, (wallet) =>
   Rpcs.of({

@@ -9,7 +9,7 @@ import { Context, Schema } from "effect"
 import { HttpApi, HttpApiEndpoint, HttpApiGroup, HttpApiMiddleware, HttpApiSecurity } from "effect/http-api"
 import { Rpc, RpcGroup, RpcMiddleware } from "effect/rpc"
 import { MachineError } from "titan-raft/Machine"
-import { account, cents, Frozen, Insufficient, key, NoAccount, OverLimit, Receipt } from "./wallet.ts"
+import { account, cents, Frozen, Insufficient, key, NoAccount, OverLimit, Receipt, Row } from "./wallet.ts"
 
 export class Unauthorized extends Schema.TaggedError<Unauthorized>()("Unauthorized", {}, { httpApiStatus: 401 }) {}
 
@@ -26,6 +26,11 @@ export class HttpAuth extends HttpApiMiddleware.Service<HttpAuth, { provides: Us
 export class RpcAuth
   extends RpcMiddleware.Service<RpcAuth, { provides: User }>()("wallet/RpcAuth", { error: Unauthorized })
 {}
+
+/** A page of transfers, newest first. Pass `next` as `before` for the next page, until it is null. */
+export const Statement = Schema.Struct({ rows: Schema.Array(Row), next: Schema.NullOr(Schema.Int) })
+
+export class Unavailable extends Schema.TaggedError<Unavailable>()("Unavailable", {}, { httpApiStatus: 503 }) {}
 
 const headers = { "idempotency-key": key }
 const transferErrors = [NoAccount, Insufficient, Frozen, OverLimit, KeyReused, MachineError] as const
@@ -50,7 +55,12 @@ export const Api = HttpApi.make("wallet").add(
       success: Receipt,
       error: transferErrors
     }),
-    HttpApiEndpoint.get("balance", "/balance", { success: Schema.Int, error: [NoAccount, MachineError] })
+    HttpApiEndpoint.get("balance", "/balance", { success: Schema.Int, error: [NoAccount, MachineError] }),
+    HttpApiEndpoint.get("statement", "/statement", {
+      query: { before: Schema.optional(Schema.Int) },
+      success: Statement,
+      error: Unavailable
+    })
   ).middleware(HttpAuth)
 )
 

@@ -63,14 +63,40 @@ const Transfer = Rpc.make("Transfer", {
   primaryKey
 })
 
-export const Transferred = Schema.TaggedStruct("Transferred", { id: Schema.Int, from: account, to: account, cents })
+export const TransferredV3 = Schema.TaggedStruct("Transferred", { id: Schema.Int, from: account, to: account, cents })
 
-export const Wallet = Machine.contract("wallet", {
+export const WalletV3 = Machine.contract("wallet", {
   version: 3,
   previous: WalletV2,
   commands: [Deposit, Withdraw, Transfer, Freeze],
   queries: [Balance, Count],
-  event: Transferred,
+  event: TransferredV3,
   // Titan takes keys only from clients, so this one merely fills the field for older clients.
   convert: (old) => old._tag === "Freeze" ? old : { ...old, key: "none" }
 })
+
+/** One row of a statement. `atMs` is the time of the transfer. */
+export const Row = Schema.Struct({ id: Schema.Int, from: account, to: account, cents, atMs: Schema.Int })
+export type Row = typeof Row.Type
+
+/** Events from version 3 have no time. */
+export const Transferred = Schema.TaggedStruct("Transferred", { ...Row.fields, atMs: Schema.optionalKey(Schema.Int) })
+
+export const pageSize = 50
+
+/** Returns up to `pageSize` of the account's rows with an id below `before`, newest first. */
+const Recent = Rpc.make("Recent", { payload: { account, before: Schema.Int }, success: Schema.Array(Row) })
+
+/**
+ * Reports that the database has the rows from `first` to `last`. If earlier rows are still missing
+ * there, it changes nothing, and returns the oldest of them.
+ */
+const Copied = Rpc.make("Copied", { payload: { first: Schema.Int, last: Schema.Int }, success: Schema.Array(Row) })
+
+export const procedures = {
+  commands: [Deposit, Withdraw, Transfer, Freeze, Copied],
+  queries: [Balance, Count, Recent],
+  event: Transferred
+}
+
+export const Wallet = Machine.contract("wallet", { ...procedures, version: 4, previous: WalletV3 })

@@ -10,34 +10,34 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { cpSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { Receipt, Transferred } from "../../examples/wallet/wallet.ts"
+import { Receipt, type Row, Transferred } from "../../examples/wallet/wallet.ts"
 import * as Servers from "./walletServers.ts"
 
 const { ask, insist, until, users } = Servers
 const opening = 1_000_000
 
-/** Makes version 4 from a copy of the example, with a new field in its state. */
+/** Makes version 5 from a copy of the example, with a new field in its state. */
 const nextRelease = Effect.flatMap(Servers.projectWith(Servers.root), (directory) => {
   for (const path of [directory, join(directory, "released")]) cpSync(Servers.example, path, { recursive: true })
-  const edit = (file: string, from: string, to: string) => {
+  const edit = (file: string, from: string | RegExp, to: string) => {
     const source = readFileSync(join(directory, file), "utf8")
-    assert.include(source, from)
-    writeFileSync(join(directory, file), source.replace(from, to))
+    const edited = source.replace(from, to)
+    assert.notStrictEqual(edited, source, String(from))
+    writeFileSync(join(directory, file), edited)
   }
   edit("wallet.ts", "import ", `import { Wallet as Released } from "./released/wallet.ts"\nimport `)
-  edit("wallet.ts", "version: 3,\n  previous: WalletV2", "version: 4,\n  previous: Released")
-  edit("wallet.ts", "convert:", "// convert:")
+  edit("wallet.ts", "version: 4, previous: WalletV3", "version: 5, previous: Released")
   edit(
     "handlers.ts",
-    `{ EarlierLive } from "./earlier.ts"`,
-    `{ WalletLive as EarlierLive } from "./released/handlers.ts"`
+    `{ Version3Live } from "./version3.ts"`,
+    `{ WalletLive as Version3Live } from "./released/handlers.ts"`
   )
   edit("handlers.ts", "transfers: Schema.Int", "transfers: Schema.Int, currency: Schema.String")
   edit("handlers.ts", "Table.empty(),", `Table.empty(), currency: "EUR",`)
   edit(
     "handlers.ts",
-    "(accounts) => ({ accounts: Table.fromIterable(accounts), transfers: 0 })",
-    `(state) => ({ ...state, currency: "EUR" })`
+    /state: \(\{ accounts, transfers \}\) => \(\{[^}]*\}\)/,
+    `state: (old) => ({ ...old, currency: "EUR" })`
   )
   return Servers.bundle(join(directory, "main.ts"))
 })
@@ -94,7 +94,7 @@ const faults = Effect.fnUntraced(function*(servers: Servers.Servers, load: Load)
   // The backlog must outlast its leader and the switch of versions.
   yield* restart(leader, "SIGKILL", next)
   yield* ask(`${servers.endpoints[0]}/v1/status`).pipe(
-    Effect.filterOrFail(([, status]) => Object(status).ownMachines[0].version === 4),
+    Effect.filterOrFail(([, status]) => Object(status).ownMachines[0].version === 5),
     Effect.retry(Schedule.spaced("50 millis"))
   )
   receiver.answer = 204
@@ -104,6 +104,8 @@ const faults = Effect.fnUntraced(function*(servers: Servers.Servers, load: Load)
 
 const eventOf = ({ call: { body, user }, reply: [, receipt] }: Sent) =>
   Transferred.make({ id: Schema.decodeUnknownSync(Receipt)(receipt).id, from: user, ...body })
+
+const withoutTime = ({ cents, from, id, to }: Omit<Row, "atMs">) => Transferred.make({ id, from, to, cents })
 
 it.live(
   "each transfer counts once and reaches the webhook, through faults and a deployment",
@@ -128,10 +130,12 @@ it.live(
           200,
           opening + total("to") - total("from")
         ])
+        const rows = (yield* Servers.statementOf(servers, user)).map(withoutTime)
+        assert.deepStrictEqual(rows.toReversed(), events.filter(({ from, to }) => from === user || to === user))
       }
       const { accepted } = servers.receiver
       yield* until(() => accepted.some(({ id }) => id === events.length))
-      assert.deepStrictEqual(Arr.dedupe(accepted), events)
+      assert.deepStrictEqual(Arr.dedupe(accepted).map(withoutTime), events)
     }),
   180_000
 )

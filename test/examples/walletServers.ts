@@ -2,6 +2,7 @@
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import * as Schema from "effect/Schema"
 import { type ChildProcess, spawn } from "node:child_process"
 import { mkdirSync, symlinkSync } from "node:fs"
 import { createServer } from "node:http"
@@ -9,7 +10,8 @@ import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { rolldown } from "rolldown"
-import type { Transferred } from "../../examples/wallet/wallet.ts"
+import { Statement } from "../../examples/wallet/protocol.ts"
+import type { Row, Transferred } from "../../examples/wallet/wallet.ts"
 import * as LocalCluster from "../processes/LocalCluster.ts"
 import { faultyDisk, setFaults } from "../processes/powerLoss.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
@@ -111,9 +113,10 @@ export const make = Effect.fnUntraced(function*(size: number, program: string = 
   const children: Array<ChildProcess> = []
   const stop = (i: number, signal: NodeJS.Signals) => Effect.suspend(() => LocalCluster.stopped(children[i], signal))
   const diskOf = (i: number) => join(directory, `disk${i}`)
+  const dataOf = (i: number) => join(directory, `n${i}`)
   const start = Effect.fnUntraced(function*(i: number, from: string = program) {
     const { env, nodeOptions } = faultyDisk(diskOf(i))
-    const own = { TITAN_ID: `n${i}`, TITAN_DATA_DIR: join(directory, `n${i}`), PORT: String(port + size + i) }
+    const own = { TITAN_ID: `n${i}`, TITAN_DATA_DIR: dataOf(i), PORT: String(port + size + i) }
     const child = spawn(process.execPath, [...nodeOptions, from], {
       env: { ...shared, ...env, ...own },
       stdio: ["ignore", "pipe", "inherit"]
@@ -136,7 +139,7 @@ export const make = Effect.fnUntraced(function*(size: number, program: string = 
   yield* Effect.forEach(urls, (_, i) => start(i), { concurrency: size })
   yield* leader
   const setStall = (stall: boolean) => Effect.sync(() => urls.forEach((_, i) => setFaults(diskOf(i), { stall })))
-  return { endpoints, urls, receiver, leader, start, stop, setStall }
+  return { endpoints, urls, receiver, leader, dataOf, start, stop, setStall }
 })
 
 export type Servers = Effect.Success<ReturnType<typeof make>>
@@ -151,3 +154,15 @@ export const insist = ({ urls }: Servers, path: string, call: Call, first = 0, o
     Effect.retry(polling)
   )
 }
+
+/** Returns the rows of all pages of a user's statement. */
+export const statementOf = Effect.fnUntraced(function*(servers: Servers, user: string) {
+  const rows: Array<Row> = []
+  for (let query = "";;) {
+    const [, body] = yield* insist(servers, `/statement${query}`, { user }, rows.length)
+    const page = Schema.decodeUnknownSync(Statement)(body)
+    rows.push(...page.rows)
+    if (page.next === null) return rows
+    query = `?before=${page.next}`
+  }
+})
