@@ -93,6 +93,7 @@ export default defineConfig({
       group("Build an app", [
         ["Model your data", "/modelling"],
         ["Events and consumers", "/events"],
+        ["A growing history", "/history"],
         ["Clients", "/clients"],
         ["Test under faults", "/simulation"],
         ["Guarantees", "/guarantees"],
