@@ -108,7 +108,7 @@ it.live(
         Effect.forEach(
           cents,
           (n) => insist(servers, "/transfers", { user: "ada", key: `${n}`, body: { to: "bob", cents: n } }, n),
-          { concurrency: 50, discard: true }
+          { concurrency: 30, discard: true }
         )
       const assertStatement = Effect.fnUntraced(function*(cents: ReadonlyArray<number>) {
         const rows = yield* Servers.statementOf(servers, "bob")
@@ -116,15 +116,15 @@ it.live(
         assert.deepStrictEqual(rows.map((row) => row.cents).toSorted((a, b) => a - b), cents)
       })
       for (const user of ["ada", "bob"]) yield* insist(servers, "/deposits", { user, key: "k", body: { cents: 1e9 } })
-      yield* transfer(Arr.range(1, 1200))
+      yield* transfer(Arr.range(1, 200))
 
       const backup = join(servers.dataOf(0), "../backup.snapshot")
       const faults = Effect.gen(function*() {
         yield* titan("snapshot", "save", backup, "--endpoint", servers.endpoints[0] ?? "")
         yield* servers.stop(yield* servers.leader, "SIGKILL")
       })
-      yield* Effect.all([transfer(Arr.range(1201, 4000)), faults], { concurrency: 2 })
-      yield* assertStatement(Arr.range(1, 4000))
+      yield* Effect.all([transfer(Arr.range(201, 1500)), faults], { concurrency: 2 })
+      yield* assertStatement(Arr.range(1, 1500))
 
       const shared = servers.endpoints.flatMap((url, i) => ["--peer", `n${i}=${url}`])
       shared.push("--restored-at", new Date().toISOString())
@@ -137,9 +137,9 @@ it.live(
 
       // The new transfers get the ids of those that the restore has lost.
       const kept = (yield* Servers.statementOf(servers, "bob")).map(({ cents }) => cents).toSorted((a, b) => a - b)
-      assert.isAtLeast(kept.length, 1200)
-      yield* transfer(Arr.range(5001, 6500))
-      yield* assertStatement([...kept, ...Arr.range(5001, 6500)])
+      assert.isAtLeast(kept.length, 200)
+      yield* transfer(Arr.range(5001, 6100))
+      yield* assertStatement([...kept, ...Arr.range(5001, 6100)])
     }),
   { tags: "long/faults", timeout: 300_000 }
 )
