@@ -16,7 +16,7 @@ import { databases, HistoryLive } from "../../examples/wallet/history.ts"
 import { procedures, Wallet } from "../../examples/wallet/wallet.ts"
 import type { Place } from "./engineServer.ts"
 
-/** `transfer` sends every third of the numbers from `from` up to `to`, and answers with a `Tally`. */
+/** `transfer` sends this server's third of the transfers from `from` up to `to`. */
 export type Request =
   | { readonly work: "open" }
   | { readonly work: "transfer" | "count"; readonly from: number; readonly to: number }
@@ -51,7 +51,7 @@ const forEveryThird = <E>(from: number, to: number, call: (n: number) => Effect.
   return Effect.replicateEffect(caller, callers, { concurrency: "unbounded", discard: true })
 }
 
-/** Scatters the numbers over the accounts, so that the rows of a batch are far apart in an index. */
+/** Scatters the accounts, so that the rows of a batch are far apart in an index. */
 const accountOf = (n: number, factor: number): string => `account-${(Math.imul(n, factor) >>> 0) % accounts}`
 
 const transfer = Effect.fnUntraced(function*(from: number, to: number) {

@@ -21,7 +21,7 @@ type Queries = typeof procedures.queries[number]
 /** The number of rows that stay in the state, although the database has them too. */
 export const recentRows = 1000
 
-/** The most rows that one command removes or returns, because a long command blocks every server. */
+/** The most rows that one command removes or returns, so that it stays quick. */
 const rowsMax = 1000
 
 const Account = Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })

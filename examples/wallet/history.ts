@@ -39,13 +39,13 @@ type Requirements = typeof Wallet.client.Identifier | Effect.Services<ReturnType
 
 export const HistoryLive = Machine.fromContract(Wallet).layerBatchConsumer(
   "history",
-  // A batch takes several round trips, so it must hold several times the transfers that run at once.
+  // A batch takes several round trips, so it must be larger than the number of callers.
   { start: "oldest", batchSize: 5000 },
   // Events from version 3 have no time, and get no row.
   (batch) => copy(batch.flatMap(({ event: { atMs, ...row } }) => atMs === undefined ? [] : [{ ...row, atMs }]))
 )
 
-// SQLite merges the two indexes of a union in order, whereas `or` would sort all of the account's rows.
+// SQLite merges the two indexes of a union in order, whereas `or` would sort the account's rows.
 const columns = `id, sender as "from", receiver as "to", cents, at_ms as atMs`
 const selectOlder = `
   select ${columns} from transfers where sender = :account and id < :before

@@ -27,7 +27,7 @@ export class RpcAuth
   extends RpcMiddleware.Service<RpcAuth, { provides: User }>()("wallet/RpcAuth", { error: Unauthorized })
 {}
 
-/** A page of transfers, newest first. Pass `next` as `before` for the next page, until it is null. */
+/** A page of transfers, newest first. Pass `next` as `before` until it is null. */
 export const Statement = Schema.Struct({ rows: Schema.Array(Row), next: Schema.NullOr(Schema.Int) })
 
 export class Unavailable extends Schema.TaggedError<Unavailable>()("Unavailable", {}, { httpApiStatus: 503 }) {}

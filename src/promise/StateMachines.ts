@@ -63,10 +63,10 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
    */
   readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
   /**
-   * Gives the machine's events to `handler` in batches, at least once and in order. Call it on every
-   * server, with the client from `serve`; `handler` runs only on the leader. If it throws, it gets
-   * the same batch again after a growing pause. The cluster stores under `name` how far this consumer
-   * has got, and keeps all later events. The promise resolves when the client is closed.
+   * Gives the machine's events to `handler` in batches, at least once and in order. Call it on
+   * every server, with the client from `serve`; `handler` runs only on the leader. If it throws, it
+   * gets the same batch again after a growing pause. The cluster stores under `name` how far this
+   * consumer has got, and keeps all later events. The promise resolves when the client is closed.
    *
    * @since 0.8.0
    */
