@@ -58,7 +58,7 @@ export interface UpgradeHooks {
    * Estimates the memory that `tryNext` needs for its copies of the state. The estimate covers the
    * work up to the return of the program's conversion function.
    */
-  readonly trialBytes: () => number
+  readonly trialBytes: Effect.Effect<number>
   /**
    * Returns true if this process has applied a command. The machine then refuses the entry that
    * `beginning` returns.

@@ -1,6 +1,6 @@
 /**
- * Measures the memory use of a node's process. It never forces a garbage collection, because that
- * would pause the node.
+ * Measures the memory use of a node's process. A forced garbage collection pauses the node, so only
+ * a conversion that would otherwise be refused asks for one.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -24,6 +24,8 @@ export interface Heap {
    * `collected` would then stay outdated.
    */
   readonly litter: () => void
+  /** Collects all garbage at once, which blocks the process. */
+  readonly collectNow?: () => void
 }
 
 /**
@@ -31,6 +33,15 @@ export interface Heap {
  * of memory.
  */
 export type HeapSource = (id: NodeId) => Effect.Effect<Heap | undefined, never, Scope.Scope>
+
+/** V8 gives its function `gc` only to contexts that are created while the flag is set. */
+const collectNow = (): void => {
+  if (globalThis.gc !== undefined) return globalThis.gc()
+  const { setFlagsFromString } = process.getBuiltinModule("node:v8")
+  setFlagsFromString("--expose-gc")
+  process.getBuiltinModule("node:vm").runInNewContext("globalThis.gc?.()")
+  setFlagsFromString("--no-expose-gc")
+}
 
 export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   const v8 = globalThis.process?.getBuiltinModule?.("node:v8")
@@ -58,7 +69,7 @@ export const ofProcess: HeapSource = Effect.fnUntraced(function*() {
   // make V8 start a full collection.
   const litter = (): void =>
     void (recent = [...recent, Array<number>(1 << 16).fill(0)].slice(-Math.ceil(max.heap / 2 ** 26)))
-  return { max, atStart: collected, used, collected: () => collected, litter }
+  return { max, atStart: collected, used, collected: () => collected, litter, collectNow }
 })
 
 export const HeapSource: Context.Reference<HeapSource> = Context.Reference<HeapSource>("titan/HeapSource", {

@@ -20,7 +20,7 @@ export interface Parts extends NodeBase {
   /** Runs work until the node stops. */
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
-  readonly memory: Pick<MemoryKeeper, "freeBytes"> | undefined
+  readonly memory: Pick<MemoryKeeper, "hasFree"> | undefined
   readonly copyWork: CopyWork
 }
 
@@ -105,14 +105,14 @@ export class MemberTrial {
    * running out of memory would crash all of them, and again after every restart.
    */
   #tryIfRoom(): Effect.Effect<Trial> {
-    return Effect.suspend((): Effect.Effect<Trial> => {
-      const { copyWork, memory } = this.#parts
-      const failed: Trial = { _tag: "Failed", problem: needsMemory }
-      if (this.#versions.trialBytes() > (memory?.freeBytes ?? Infinity)) return Effect.succeed(failed)
-      const trying = Effect.provideService(this.#versions.tryNext, IsHeapShort, copyWork.isShortNow)
-      const converting = copyWork.run("the conversion of a state", trying, { isAwaited: true })
-      return Effect.map(converting, (trial) => trial ?? failed)
+    const { copyWork, memory } = this.#parts
+    const failed: Trial = { _tag: "Failed", problem: needsMemory }
+    const trying = Effect.gen({ self: this }, function*() {
+      if (memory !== undefined && !memory.hasFree(yield* this.#versions.trialBytes)) return failed
+      return yield* Effect.provideService(this.#versions.tryNext, IsHeapShort, copyWork.isShortNow)
     })
+    const converting = copyWork.run("the conversion of a state", trying, { isAwaited: true })
+    return Effect.map(converting, (trial) => trial ?? failed)
   }
 
   /**

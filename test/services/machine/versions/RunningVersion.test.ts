@@ -132,7 +132,7 @@ describe("a switch", () => {
         machine.nodeHooks?.onTitanLevel?.(level, 0)
         yield* apply(one)
         yield* snapshot
-        const needsRoom = versions.trialBytes() > 0
+        const needsRoom = (yield* versions.trialBytes) > 0
         assert.isAbove(machine.nodeHooks?.stateInHeap?.conversionBytes?.() ?? 0, 0)
         yield* apply(switchTo(2), one)
         assert.deepStrictEqual(state(), [{ cents: 5 }, { cents: 5 }])
@@ -164,6 +164,24 @@ describe("a switch", () => {
         assert.strictEqual((yield* versions.tryNext)._tag, "Converted")
       })
   )
+
+  it.effect("needs room for a state that has grown since its snapshot", () =>
+    Effect.gen(function*() {
+      const text = {
+        command: Schema.Int,
+        state: Schema.String,
+        initial: "",
+        apply: (_: string, n: number) => "x".repeat(n)
+      }
+      const { apply, snapshot, versions } = yield* built(
+        StateMachine.upgrade(StateMachine.reducer(text), StateMachine.reducer({ ...text, version: 2 }), {
+          state: (old) => old
+        })
+      )
+      yield* snapshot
+      yield* apply(StateMachine.codec(Schema.Int).encode(10_000))
+      assert.isAbove(yield* versions.trialBytes, 10_000)
+    }))
 
   it.effect("changes the roles, limits, hashes and audit", () =>
     Effect.gen(function*() {

@@ -89,6 +89,15 @@ it.effect("a machine in a full heap is named, and refused until it shrinks, even
     yield* whileTimePasses(add(10_000))
   }))
 
+it.effect("the status says what share of the free heap a conversion would need", () =>
+  Effect.gen(function*() {
+    const { add, collect, limit, node } = yield* setup()
+    yield* whileTimePasses(add(200_000))
+    yield* whileTimePasses(node.takeSnapshot)
+    yield* collect(600_000)
+    assert.closeTo((yield* limit)?.parts?.[0]?.conversionPercent ?? 0, 50, 1)
+  }))
+
 it.effect.each([true, false])(
   "room for a snapshot depends on the state's objects alone; alone: %s",
   (isAlone) =>

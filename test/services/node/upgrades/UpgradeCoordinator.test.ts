@@ -119,7 +119,8 @@ describe("the switch of a plain object", { tags: "slow" }, () => {
       const status = (yield* cluster.node("n1").status).machineVersions?.[0]
       assert.strictEqual(status?.running, 2)
       assert.include(status?.failure, "--max-old-space-size")
-      heap.max.heap *= 2
+      // A forced collection shows that most of the usage was garbage.
+      Object.assign(heap, { collectNow: () => void (heap.usedShare = 0.3) })
       yield* deploy(cluster, third)
       assert.strictEqual(yield* add(cluster, third), 450_010)
     }).pipe(Effect.provideService(HeapSource, () => Effect.as(Effect.sync(() => heap.collect(600_000)), heap)))
