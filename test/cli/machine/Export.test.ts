@@ -87,6 +87,11 @@ it.live("a cluster, its backup and its archive give the same lines, or none", ()
     yield* archived(revision)
     assert.deepStrictEqual(parsed(yield* run(["ledger", "--from", archive])).rows, present.rows)
 
+    const drop = JSON.parse((yield* here("machine", "drop", "ledger", "--yes", "--json")).stdout)
+    yield* archived(drop.revision)
+    const dropped = ["ledger", "--from", archive, "--at-revision", String(drop.revision)]
+    assertRefused(yield* run(dropped), 3, /no machine ledger .* it had none/)
+
     assertRefused(yield* run(["leger", "--from", backup]), 3, /no machine leger .* it had ledger/)
     assertRefused(yield* run(["ledger", "--at", at]), 2, /--at needs an archive/)
     const bytes = readFileSync(backup)

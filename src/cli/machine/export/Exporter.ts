@@ -10,10 +10,13 @@ import * as Stream from "effect/Stream"
 import { mkdtemp, rm } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import type { Entry } from "../../../domain/Entry.ts"
 import * as ArchiveReader from "../../../features/archive/reading/ArchiveReader.ts"
 import { formatTime } from "../../../features/archive/reading/Periods.ts"
 import * as BackupFile from "../../../layers/storage/backups/BackupFile.ts"
 import type { Source } from "../../../layers/storage/backups/Restore.ts"
+import * as DropEntries from "../../../services/machine/encoding/DropEntries.ts"
+import { commandsIn } from "../../../services/machine/interface/EntryCommand.ts"
 import * as StateContent from "../../../services/machine/state/StateContent.ts"
 import { Incoming } from "../../../services/snapshot-content/ContentFrames.ts"
 import { databaseOf } from "../../../services/status/MachineStatus.ts"
@@ -79,7 +82,7 @@ const print = Effect.fnUntraced(function*<E>({ content, layout, version }: Store
 }, Effect.scoped)
 
 const noMachine = (name: string, machines: ReadonlyArray<string>, revision: number): CommandFailed => {
-  const others = listed(machines.filter((other) => databaseOf(other) === undefined)) || "none"
+  const others = listed(machines) || "none"
   const message = `the cluster had no machine ${name} at revision ${revision}; it had ${others}`
   return failure(notMet, "NotFound", message)
 }
@@ -98,13 +101,17 @@ const examine = Effect.fnUntraced(function*(given: Source, machine: string) {
   )
   const name = hasStore ? machine : undefined
   let isChanged = hasStore && !machines().includes(machine)
-  yield* Stream.runForEach(
-    entries,
-    (some) => Effect.sync(() => void (isChanged ||= some.some((entry) => StoredState.mayChange(entry, name))))
-  )
-  if (hasStore && (!machines().includes(machine) || databaseOf(machine) !== undefined)) {
-    return yield* noMachine(machine, machines(), revision)
+  const dropped = new Set<string>()
+  const note = (entry: Entry): void => {
+    isChanged ||= StoredState.mayChange(entry, name)
+    for (const { command } of commandsIn(entry)) {
+      const gone = DropEntries.machineIn(command)
+      if (gone !== undefined) dropped.add(gone)
+    }
   }
+  yield* Stream.runForEach(entries, (some) => Effect.sync(() => some.forEach(note)))
+  const present = machines().filter((one) => !dropped.has(one) && databaseOf(one) === undefined)
+  if (hasStore && !present.includes(machine)) return yield* noMachine(machine, present, revision)
   return { base, revision, name, isChanged, content: source.content, entries }
 })
 
