@@ -127,4 +127,10 @@ it.live("a machine that runs without the store is exported too", () =>
     yield* archived(revision)
     assertRefused(yield* run(["ledger", "--from", archive]), 2, /Add --program/)
     assert.deepStrictEqual(parsed(yield* run(["ledger", "--from", archive, "--program", program])).rows, rows)
+  }), { tags: "long/cli" })
+
+it.live("the snapshot of a restored directory that has not run is refused", () =>
+  Effect.gen(function*() {
+    const snapshot = join(import.meta.dirname, "../../fixtures/replay-5/004108072012296-125337891.snapshot")
+    assertRefused(yield* Titan.runHere(["machine", "export", "ledger", "--from", snapshot]), 1, /has not run since/)
   }))

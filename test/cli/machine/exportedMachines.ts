@@ -1,4 +1,4 @@
-/** A module for `--program`. It imports the built package, as that of a user does. */
+/** A module for `--program`. It imports the built package, as a user's module does. */
 import * as Result from "effect/Result"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"

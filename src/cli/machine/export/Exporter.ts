@@ -123,7 +123,10 @@ const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, na
     return yield* new StoredState.NeedsProgram({ problem })
   }
   const printed = yield* StoredState.read(content, name, print<StorageError | StoredState.NeedsProgram>)
-  return printed ?? (yield* new StoredState.NeedsProgram({ problem: "the snapshot has no state of the machine" }))
+  if (printed !== undefined) return printed
+  const message =
+    "this snapshot comes from a directory that was restored and has not run since. Export from the archive"
+  return yield* failure(failed, "Unsupported", message)
 })
 
 const toFailed = (error: unknown): CommandFailed => failure(failed, "HistoryError", messageOf(error))

@@ -67,7 +67,7 @@ export const opened = (tree: unknown): unknown => {
   if (type === "Unfit" || type === "LabelledRedacted") return opened((value as Parts)[1])
   if (type === "Precise") {
     const [leaf, encoded, exact] = value as Parts
-    // The encoded form of an untyped value may have lost its content, as that of a `Map` has.
+    // Prefer the exact form of an untyped value, because JSON turns a `Map` into `{}`.
     return opened(leaf === "Unknown" ? exact ?? encoded : encoded)
   }
   const hasOwnForm = !(value instanceof Box) && (scalars.has(type) || type === "Option" || type === "Result")

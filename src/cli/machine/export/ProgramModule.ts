@@ -25,7 +25,7 @@ const newest = (chain: Chain): number => chain.at(-1)?.version ?? 0
  */
 const find = (exported: Readonly<Record<string, unknown>>, name: string): unknown => {
   const named = propertiesOf(exported["machines"])[name] ?? exported[name]
-  if (definitionsOf(named) !== undefined || typeof propertiesOf(named).apply === "function") return named
+  if (definitionsOf(named) !== undefined || "initial" in propertiesOf(named)) return named
   const [best, second] = [...new Set(Object.values(exported))].flatMap((machine) => {
     const chain = definitionsOf(machine)
     return chain !== undefined && propertiesOf(propertiesOf(machine).definition).name === name ? { machine, chain } : []
