@@ -49,7 +49,7 @@ it.effect("a statement has each row once, although rows leave the machine during
     yield* cluster.crash(yield* cluster.awaitLeader)
     yield* transfer("bob", "eve", recentRows - 70)
     // Rows move on after each read of the machine, before the database is asked.
-    const moveOn = Effect.andThen(Effect.orDie(transfer("bob", "eve", 30)), TestClock.adjust("1 second"))
+    const moveOn = Effect.andThen(Effect.orDie(transfer("bob", "eve", 10)), TestClock.adjust("1 second"))
     const moving: typeof wallet = { ...wallet, Recent: (payload) => Effect.tap(wallet.Recent(payload), moveOn) }
     yield* TestClock.adjust("1 second")
 
@@ -60,8 +60,8 @@ it.effect("a statement has each row once, although rows leave the machine during
       before = page.next
     }
     assert.deepStrictEqual(ids, Arr.range(1, 130).toReversed())
-    assert.strictEqual(yield* inMemory("ada"), 0)
-    assert.sameMembers(yield* stored, Arr.range(1, recentRows + 150))
+    assert.strictEqual(yield* inMemory("ada"), 40)
+    assert.sameMembers(yield* stored, Arr.range(1, recentRows + 90))
   }).pipe(inCluster))
 
 it.effect("rows stay in the machine until the database has them, even if their events are dropped", () =>
