@@ -9,6 +9,7 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
+import { besideStore } from "../../../src/server/history/OneMachine.ts"
 import * as ConsumerEntries from "../../../src/services/machine/encoding/ConsumerEntries.ts"
 import * as DropEntries from "../../../src/services/machine/encoding/DropEntries.ts"
 import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
@@ -68,6 +69,19 @@ describe("a dropped machine", () => {
       yield* next.restore(yield* old.snapshot)
       assert.isUndefined(next.machines?.problemWith(log.slice(2)))
       yield* next.apply(log.slice(2))
+    }))
+
+  it.effect("is gone from the drop on in a replay of its history", () =>
+    Effect.gen(function*() {
+      const names = new Set<string>()
+      const replayed = besideStore("promos", yield* Effect.provide(StateMachine.StateMachine, Counter.layer), names)
+      const opening = NamedRequests.encodeOpening({ name: "promos", level: 0 })
+      const present: Array<boolean> = []
+      for (const command of [opening, DropEntries.encode("orders"), DropEntries.encode("promos"), opening]) {
+        yield* replayed.apply([{ index: present.length + 1, term: 1, command }])
+        present.push(names.has("promos"))
+      }
+      assert.deepStrictEqual(present, [true, true, false, false])
     }))
 
   it.effect("does not apply a command that was sent together with the drop", () =>
