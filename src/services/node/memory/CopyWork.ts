@@ -19,10 +19,19 @@ const isShort = ({ heap, process }: Usage, max: Usage): boolean =>
 /**
  * Waits until a garbage collection leaves too little room, or the work `mustStop`. It ignores the
  * last collection from before the work began, because that result may be outdated.
+ *
+ * A collection's result is read only at the work's next pause, so it may include much new garbage.
+ * If the cluster waits for the work, a forced collection must confirm the shortage.
  */
-const shortage = Effect.fnUntraced(function*({ collected, max }: Heap, mustStop: () => boolean) {
-  const before = collected()
-  while (!mustStop() && (collected() === before || !isShort(collected(), max))) yield* Effect.sleep(1)
+const shortage = Effect.fnUntraced(function*(heap: Heap, isAwaited: boolean, mustStop: () => boolean) {
+  const { collected, collectNow, max, used } = heap
+  for (let known = collected(); !mustStop(); yield* Effect.sleep(1)) {
+    if (collected() === known || !isShort(collected(), max)) continue
+    if (!isAwaited || collectNow === undefined) break
+    known = collected()
+    collectNow()
+    if (isShort(used(), max)) break
+  }
   return undefined
 })
 
@@ -74,7 +83,9 @@ export class CopyWork {
       count(1)
       const stops = this.#stops
       const mustStop = (): boolean => !isAwaited && this.#stops > stops
-      const watched = this.#heap === undefined ? work : Effect.raceFirst(shortage(this.#heap, mustStop), work)
+      const watched = this.#heap === undefined
+        ? work
+        : Effect.raceFirst(shortage(this.#heap, isAwaited, mustStop), work)
       const result = yield* Effect.ensuring(watched, Effect.sync(() => count(-1)))
       if (result !== undefined) this.stopped.delete(name)
       else if (!this.stopped.has(name)) {

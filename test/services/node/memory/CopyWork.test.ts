@@ -27,3 +27,14 @@ it.effect("work that runs short of memory stops, and is reported until it succee
     assert.deepStrictEqual([yield* copy(780_000), work.stopped.size], ["done", 0])
   }).pipe(Effect.provide(Logger.layer([Logger.map(Logger.formatLogFmt, (line) => lines.push(line))])))
 })
+
+it.effect.each([[0.5, "done"], [0.85, undefined]] as const)(
+  "awaited work stops only if a forced collection confirms the shortage, here at a share of %s",
+  ([share, result]) =>
+    Effect.gen(function*() {
+      const heap = new FakeHeap()
+      Object.assign(heap, { collectNow: () => void (heap.usedShare = share) })
+      const copy = Effect.sync(() => heap.collect(850_000)).pipe(Effect.andThen(Effect.sleep(50)), Effect.as("done"))
+      assert.strictEqual(yield* whileTimePasses(new CopyWork(heap).run("the copy", copy, { isAwaited: true })), result)
+    }).pipe(Effect.provide(Logger.layer([])))
+)
