@@ -1,6 +1,6 @@
 /** The rules of the newest version. They are pure, and never see a repeated request. */
-import { Result, Schema } from "effect"
-import { Machine, SortedMap, Table } from "titan-raft"
+import { Array as Arr, Iterable, Option, Result, Schema } from "effect"
+import { Machine, Table } from "titan-raft"
 import { Version3Live } from "./version3.ts"
 import {
   balanceMax,
@@ -24,16 +24,23 @@ export const recentRows = 1000
 /** The most rows that one command removes or returns, so that it stays quick. */
 const rowsMax = 1000
 
-const Account = Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean })
+/** `latest` is the id of the account's latest transfer, or 0. */
+const Account = Schema.Struct({ balance: Schema.Int, isFrozen: Schema.Boolean, latest: Schema.Int })
 type Account = typeof Account.Type
+
+/**
+ * A row, with the ids of its sender's and its receiver's previous transfers. These links serve as
+ * an index by account, and cost much less than a `SortedMap`.
+ */
+const Linked = Schema.Struct({ row: Row, previousFrom: Schema.Int, previousTo: Schema.Int })
 
 const State = Schema.Struct({
   accounts: Table.schema(Schema.String, Account),
   transfers: Schema.Int,
   /** The database has all rows up to this id. */
   copied: Schema.Int,
-  recent: SortedMap.schema(Schema.Int, Row),
-  byAccount: SortedMap.schema(Schema.Tuple([Schema.String, Schema.Int]), Row)
+  /** Has the latest rows, without a gap. */
+  recent: Table.schema(Schema.Int, Linked)
 })
 type State = typeof State.Type
 
@@ -56,37 +63,29 @@ const debit = (old: Account, cents: number): Result.Result<Account, Frozen | Ins
   return Result.succeed({ ...old, balance: old.balance - cents })
 }
 
-/** Adds a row and its index entries. */
-const record = (state: State, row: Row): State => ({
-  ...state,
-  transfers: row.id,
-  recent: SortedMap.set(state.recent, row.id, row),
-  byAccount: SortedMap.set(SortedMap.set(state.byAccount, [row.from, row.id], row), [row.to, row.id], row)
-})
-
-const forget = (state: State, { from, id, to }: Row): State => ({
-  ...state,
-  recent: SortedMap.remove(state.recent, id),
-  byAccount: SortedMap.remove(SortedMap.remove(state.byAccount, [from, id]), [to, id])
-})
-
-const valuesOf = <K, V>(entries: ReadonlyArray<readonly [K, V]>): Array<V> => entries.map(([, value]) => value)
-
 /** Removes up to `limit` of the old rows that the database has. */
 const trim = (state: State, limit: number): State => {
-  const max = Math.min(state.copied, state.transfers - recentRows)
-  return valuesOf(SortedMap.range(state.recent, { max, limit })).reduce(forget, state)
+  let { recent } = state
+  const oldest = state.transfers - Table.size(recent) + 1
+  const last = Math.min(state.copied, state.transfers - recentRows, oldest + limit - 1)
+  for (let id = oldest; id <= last; id++) recent = Table.remove(recent, id)
+  return { ...state, recent }
 }
+
+/** Lists the rows of an account that the state still has, newest first. */
+const rowsOf = ({ accounts, recent }: State, account: string): Iterable<Row> =>
+  Iterable.unfold(
+    Option.getOrUndefined(Table.get(accounts, account))?.latest ?? 0,
+    (id) =>
+      Option.map(
+        Table.get(recent, id),
+        ({ previousFrom, previousTo, row }) => [row, row.from === account ? previousFrom : previousTo]
+      )
+  )
 
 export const options = {
   state: State,
-  initial: {
-    accounts: Table.empty(),
-    transfers: 0,
-    copied: 0,
-    recent: SortedMap.empty(),
-    byAccount: SortedMap.empty()
-  },
+  initial: { accounts: Table.empty(), transfers: 0, copied: 0, recent: Table.empty() },
   usesTime: true,
   roles: { Freeze: "admin", Copied: "admin" },
   shrinks: ["Withdraw", "Freeze", "Copied"]
@@ -94,7 +93,7 @@ export const options = {
 
 export const handlers: Machine.Handlers<State, Commands, Queries, typeof Transferred.Type> = {
   Deposit: (state, { account, cents }) => {
-    const old = Result.getOrElse(find(state, account), () => ({ balance: 0, isFrozen: false }))
+    const old = Result.getOrElse(find(state, account), () => ({ balance: 0, isFrozen: false, latest: 0 }))
     return Result.map(credit(old, cents), (next) => ({ state: put(state, account, next), result: next.balance }))
   },
   Withdraw: (state, { account, cents }) =>
@@ -104,29 +103,36 @@ export const handlers: Machine.Handlers<State, Commands, Queries, typeof Transfe
     }),
   Transfer: (state, { account, cents, to }, { timeMs }) =>
     Result.gen(function*() {
-      const debited = put(state, account, yield* debit(yield* find(state, account), cents))
-      const credited = put(debited, to, yield* credit(yield* find(debited, to), cents))
-      const { balance } = yield* find(credited, account)
       const row = { id: state.transfers + 1, from: account, to, cents, atMs: timeMs }
-      // Each transfer removes more rows than it adds, so the removal keeps up with any load.
-      return { state: trim(record(credited, row), 2), result: { id: row.id, balance }, events: [Transferred.make(row)] }
+      const sender = yield* debit(yield* find(state, account), cents)
+      const debited = put(state, account, { ...sender, latest: row.id })
+      const receiver = yield* credit(yield* find(debited, to), cents)
+      const credited = put(debited, to, { ...receiver, latest: row.id })
+      const recent = Table.set(state.recent, row.id, { row, previousFrom: sender.latest, previousTo: receiver.latest })
+      return {
+        // Each transfer removes more rows than it adds, so the removal keeps up with any load.
+        state: trim({ ...credited, transfers: row.id, recent }, 2),
+        result: { id: row.id, balance: (to === account ? receiver : sender).balance },
+        events: [Transferred.make(row)]
+      }
     }),
   Freeze: (state, { account, isFrozen }) =>
     Result.map(find(state, account), (old) => ({ state: put(state, account, { ...old, isFrozen }) })),
   Copied: (state, { first, last }) => {
     // A gap appears if an operator has dropped the consumer's backlog.
     if (first > state.copied + 1) {
-      const missing = SortedMap.range(state.recent, { after: state.copied, max: first - 1, limit: rowsMax })
-      return Result.succeed({ state, result: valuesOf(missing) })
+      const ids = Arr.range(state.copied + 1, Math.min(first - 1, state.copied + rowsMax))
+      const missing = Arr.getSomes(ids.map((id) => Table.get(state.recent, id)))
+      return Result.succeed({ state, result: missing.map(({ row }) => row) })
     }
     const copied = Math.max(state.copied, Math.min(last, state.transfers))
     return Result.succeed({ state: trim({ ...state, copied }, rowsMax), result: [] })
   },
   Balance: (state, { account }) => Result.map(find(state, account), ({ balance }) => balance),
   Count: ({ accounts }) => Result.succeed(Table.size(accounts)),
-  Recent: ({ byAccount }, { account, before }) => {
-    const range = { prefix: [account], after: [account, before], reverse: true, limit: pageSize } as const
-    return Result.succeed(valuesOf(SortedMap.range(byAccount, range)))
+  Recent: (state, { account, before }) => {
+    const earlier = Iterable.filter(rowsOf(state, account), ({ id }) => id < before)
+    return Result.succeed([...Iterable.take(earlier, pageSize)])
   }
 }
 
@@ -134,7 +140,7 @@ export const WalletLive = Machine.upgrade(Version3Live, Machine.fromContract(Wal
   // Version 3 kept no rows, so statements begin with the next transfer.
   state: ({ accounts, transfers }) => ({
     ...options.initial,
-    accounts: Table.fromIterable(accounts),
+    accounts: Table.map(Table.fromIterable(accounts), (account) => ({ ...account, latest: 0 })),
     transfers,
     copied: transfers
   })

@@ -36,7 +36,7 @@ const nextRelease = Effect.flatMap(Servers.projectWith(Servers.root), (directory
   edit("handlers.ts", "Table.empty(),", `Table.empty(), currency: "EUR",`)
   edit(
     "handlers.ts",
-    /state: \(\{ accounts, transfers \}\) => \(\{[^}]*\}\)/,
+    /state: \(\{ accounts, transfers \}\) => \(\{.*?\n {2}\}\)/s,
     `state: (old) => ({ ...old, currency: "EUR" })`
   )
   return Servers.bundle(join(directory, "main.ts"))
