@@ -10,12 +10,15 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/features/KeyValueStore.ts"
 import { besideStore } from "../../../src/server/history/OneMachine.ts"
+import * as LiveQuery from "../../../src/services/LiveQuery.ts"
 import * as ConsumerEntries from "../../../src/services/machine/encoding/ConsumerEntries.ts"
 import * as DropEntries from "../../../src/services/machine/encoding/DropEntries.ts"
 import * as NamedRequests from "../../../src/services/machine/encoding/NamedRequests.ts"
 import { hostedBy } from "../../../src/services/machine/interface/HostedMachines.ts"
+import { definitionsOf } from "../../../src/services/machine/typed/Definition.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { quietly } from "../../layers/storageDirectory.ts"
 import { leaderOf, others } from "../cluster.ts"
 import { alarms, compared, inCluster, layer, Letters } from "../node/comparedCluster.ts"
 import { counting, handlers, Till, TillLive, upTo } from "../procedures/till.ts"
@@ -167,7 +170,10 @@ describe("a dropped machine", () => {
       yield* till.Pay({ order: "a", cents: 7 })
       yield* till.Emit({ events: [] })
       const seen: Array<number> = []
-      const watch = yield* Stream.runForEach(till.watch.Total(), (total) => Effect.sync(() => seen.push(total))).pipe(
+      const watch = yield* Stream.runForEach(
+        LiveQuery.follow(till.watch.Total()),
+        (total) => Effect.sync(() => seen.push(total))
+      ).pipe(
         Effect.flip,
         Effect.forkChild
       )
@@ -212,6 +218,33 @@ describe("a drop is refused, and changes nothing,", () => {
       const alone = yield* clusterOf(Counter.layer)
       assert.include((yield* failureOf(alone.cluster.dropMachine("orders"))).message, "runs alone")
     }))
+
+  it.effect.each(["in the same batch", "in the log"])(
+    "if a command that emits an event is %s, but not applied",
+    (where) =>
+      Effect.gen(function*() {
+        const cluster = yield* TestCluster.TestCluster
+        const till = yield* Till.client
+        yield* Layer.build(Till.layerConsumer("mail", { start: "oldest" }, () => Effect.fail("the receiver is down")))
+        yield* till.Emit({ events: [] })
+        yield* TestClock.adjust("2 seconds")
+        const id = yield* leaderOf(cluster)
+        const { propose } = cluster.node(id)
+        const { encode } = (definitionsOf(TillLive) ?? assert.fail("no handlers"))[0].codecs.command
+        const emit = propose(StateMachine.requestTo("till", encode({ _tag: "Emit", events: ["a"] })))
+        const drop = Effect.delay(Effect.flip(propose(DropEntries.encode("till"))), where === "in the log" ? 20 : 0)
+        yield* Effect.forEach(others(cluster, id), cluster.pause)
+        const calls = yield* Effect.forkChild(Effect.all([Effect.retry(emit, { times: 1 }), drop], { concurrency: 2 }))
+        yield* TestClock.adjust("40 millis")
+        yield* Effect.forEach(others(cluster, id), cluster.resume)
+        assert.strictEqual((yield* whileTimePasses(Fiber.join(calls)))[1]._tag, "Overloaded")
+        const { message } = yield* failureOf(cluster.dropMachine("till"))
+        assert.include(message, "mail of till still has a backlog of 1")
+      }).pipe(
+        Effect.provide(Layer.provideMerge(Till.layerClient(), TestCluster.layer({ machines: { till: TillLive } }))),
+        quietly
+      )
+  )
 
   it.effect("below its feature level", () =>
     Effect.gen(function*() {

@@ -7,13 +7,18 @@
  * In `loops/`, `requests/` and `waiting/`, an "opening" is something else: a client's request to
  * open a session.
  */
+import type { Proposal } from "../../../domain/Event.ts"
 import * as Levels from "../../../domain/Levels.ts"
+import * as Log from "../../../domain/Log.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { type LeaderState, mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import * as DropEntries from "../../machine/encoding/DropEntries.ts"
 import { levelIn } from "../../machine/encoding/NamedRequests.ts"
 import * as Reply from "../../machine/encoding/Reply.ts"
 import type { NamedMachines } from "../../machine/interface/Extensions.ts"
+import { hostedBy } from "../../machine/interface/HostedMachines.ts"
 import { plainWords } from "../../machine/interface/MachineNames.ts"
+import * as Packs from "../../machine/interface/Packs.ts"
 import { isSettled } from "../cluster/Leadership.ts"
 import { findObstacle } from "../cluster/MemberSupport.ts"
 import type { UpgradeHold } from "../cluster/UpgradeHold.ts"
@@ -67,7 +72,33 @@ export class MachineOpenings implements Source {
     return true
   }
 
-  entriesDue(_state: NodeState, _commands: unknown, hasAsked: boolean): ReadonlyArray<OwnEntry> {
+  /**
+   * Returns true for a drop that could delete events which a consumer hasn't got. `tooNew` has seen
+   * only the applied commands, and the machine may have others in the log or in this batch. The
+   * client repeats the drop, and is then told of any backlog.
+   */
+  #isHastyDrop(
+    { lastApplied, log }: NodeState,
+    batch: ReadonlyArray<Proposal>,
+    bytes: Uint8Array,
+    at: number
+  ): boolean {
+    const name = DropEntries.machineIn(bytes)
+    const hosted = name ? hostedBy(this.#parts.machine).all.find((one) => one.name === name) : undefined
+    const consumers = hosted?.machine.nodeHooks?.delivery?.consumers.report(Infinity)
+    if (hosted === undefined || consumers === undefined || consumers.length === 0) return false
+    const earlier = Log.slice(log, { from: lastApplied + 1, to: log.lastIndex })
+      .flatMap(({ payload }) => "bytes" in payload ? Packs.commandsOf(payload.bytes) : [])
+      .concat(batch.slice(0, at).map((one) => one.bytes))
+    return consumers.some(({ backlog }) => backlog > 0) || earlier.some((one) => hosted.commandIn(one) !== undefined)
+  }
+
+  entriesDue(
+    state: NodeState,
+    commands: ReadonlyArray<Proposal>,
+    hasAsked: boolean
+  ): ReadonlyArray<OwnEntry> | "TooEarly" {
+    if (commands.some(({ bytes }, at) => this.#isHastyDrop(state, commands, bytes, at))) return "TooEarly"
     return hasAsked ? this.#confirmed.splice(0) : []
   }
 
