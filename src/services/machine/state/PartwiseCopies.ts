@@ -81,6 +81,15 @@ const itemsIn = (ast: SchemaAST.AST): Items | undefined => {
 
 const mayBeLarge = (ast: SchemaAST.AST): boolean => allParts(ast).some((part) => itemsIn(part) !== undefined)
 
+/**
+ * Returns true if values may have a `HashMap` or `HashSet`. A comparison with its copy shows neither
+ * an outdated hash nor an open mutation, so such a value is never shared as a whole.
+ */
+const hasHashes = (ast: SchemaAST.AST): boolean => allParts(ast).some((part) => collectionOf(part)?.keyOf !== undefined)
+
+/** Returns true for a `HashMap` after `beginMutation`, which later commands would change in place. */
+const isMutating = (collection: unknown): boolean => (collection as Properties)["_editable"] === true
+
 /** Returns a builder that has the first `count` items already. */
 function* begunWith(
   kind: Collection,
@@ -112,7 +121,7 @@ class Copier {
     this.#clone = TreeClones.make({ isJson: false, isLenient: options.isLenient, shares: false })
   }
 
-  #whole(ast: SchemaAST.AST, shares: boolean = this.#options.shares): Convert {
+  #whole(ast: SchemaAST.AST, shares: boolean = this.#options.shares && !hasHashes(ast)): Convert {
     const { reader, reading, writer } = this.#options
     const write = writer.of(ast)
     const read = reader.of(ast)
@@ -136,7 +145,7 @@ class Copier {
     const copyValue = (key === undefined ? hashed : undefined) ?? this.of(value)
     const { shares } = this.#options
     const copying = inSlices(function*(all, run) {
-      let builder = shares ? undefined : kind.begin()
+      let builder = shares && !isMutating(all) ? undefined : kind.begin()
       let previous: unknown
       let i = 0
       for (const item of itemsOf(all as object)) {

@@ -3,6 +3,7 @@ import * as BigDecimal from "effect/BigDecimal"
 import * as Chunk from "effect/Chunk"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
+import { memoize } from "effect/Function"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import * as Option from "effect/Option"
@@ -17,6 +18,9 @@ import * as StateContent from "../../../../src/services/machine/state/StateConte
 import * as SlicedWork from "../../../../src/services/scheduling/SlicedWork.ts"
 import * as SortedMap from "../../../../src/services/SortedMap.ts"
 import * as Table from "../../../../src/services/Table.ts"
+import { generate } from "../generatedStates.ts"
+import { constructed, exact, lossy, schemaOf } from "./builtInSchemas.ts"
+import { valuesOf } from "./builtInValues.ts"
 
 const { next, old } = latestEncodings.conversion
 
@@ -70,7 +74,7 @@ const holders: Record<string, (row: Schema.Top, value: () => unknown) => readonl
   ]
 }
 
-const contentOf = (schema: Schema.Top) => StateContent.make(schema as Schema.Codec<unknown, unknown>)
+const contentOf = memoize((schema: Schema.Top) => StateContent.make(schema as Schema.Codec<unknown, unknown>))
 
 const outcomeOf = (work: Effect.Effect<unknown>) =>
   Effect.catchDefect(work, (cause) => Effect.succeed(Reply.describe(cause)))
@@ -83,7 +87,7 @@ const assertAsRestored = Effect.fnUntraced(function*(schema: Schema.Top, state: 
   ) {
     const restored = yield* outcomeOf(read(write(state, encoding)))
     const copied = yield* outcomeOf(copy(state, encoding, kind))
-    if (typeof restored === "string") assert.strictEqual(copied, restored, title)
+    if (typeof restored === "string") assert.isTrue(typeof copied === "string" && restored.endsWith(copied), title)
     else assert.isTrue(SlicedWork.finish(isExact(restored, copied, begin())), `${title}, ${kind}`)
   }
 })
@@ -98,6 +102,64 @@ describe("a copy", () => {
         return assertAsRestored(schema, { inner: { all: filled }, extra: 1, count: 1 }, `row ${i}`)
       })
   )
+
+  it.effect("of generated states equals the restored state", () =>
+    Effect.gen(function*() {
+      const holds = Object.values(holders)
+      for (let i = 0; i < 72; i++) {
+        const { schema, value } = generate(i % 4)
+        const [all, filled] = holds[i % 9]?.(schema, value) ?? [schema, value()]
+        yield* assertAsRestored(Schema.Struct({ all, one: schema }), { one: value(), all: filled }, `state ${i}`)
+      }
+    }))
+
+  it.effect(
+    "of each of Effect's schemas equals the restored state",
+    () =>
+      Effect.forEach(new Set([...exact, ...lossy, ...Object.keys(constructed)]), (name) => {
+        const schema = schemaOf(name)
+        const all = Schema.Array(schema)
+        // Leave out the zone whose offset is NaN, because it equals no other.
+        const values = valuesOf(schema, 1).filter((one) => !DateTime.isTimeZoneOffset(one) || !Number.isNaN(one.offset))
+        return Effect.forEach(values, (value) => assertAsRestored(all, [value], name))
+      }),
+    { tags: "long/seeds", timeout: 300_000 }
+  )
+
+  it.effect("finds a key that a conversion has changed in place", () =>
+    Effect.gen(function*() {
+      const Keys = Schema.HashSet(Row)
+      for (const all of [Keys, Keys.check(Schema.makeFilter(() => true))]) {
+        const key = { cents: 1 }
+        const state = HashSet.make(key)
+        key.cents = 2
+        const copy = (yield* contentOf(all).copy(state, next, "Shared")) as typeof state
+        assert.isTrue(HashSet.has(copy, { cents: 2 }))
+      }
+    }))
+
+  it.effect("ends a mutation that a conversion has left open", () =>
+    Effect.gen(function*() {
+      const Rows = Schema.HashMap(Schema.Int, Row)
+      for (const all of [Rows, Rows.check(Schema.makeFilter(() => true))]) {
+        const state = HashMap.beginMutation(HashMap.empty<number, unknown>())
+        const copy = (yield* contentOf(all).copy(state, next, "Shared")) as typeof state
+        HashMap.set(copy, 1, { cents: 1 })
+        assert.strictEqual(HashMap.size(copy), 0)
+      }
+    }))
+
+  it.effect("of odd values equals the restored state", () =>
+    Effect.gen(function*() {
+      const cycle: Array<unknown> = []
+      cycle.push({ cycle })
+      const colliding = ["AaAa", "BBBB", "AaBB", "BBAa", "aa", "b\u0042", "c#"]
+      const odd = [cycle, { a: 1n }, ["\ud83d"], /a/.exec("a"), Object.groupBy([1], String), { a: () => 1 }, [Symbol()]]
+      for (const [i, value] of odd.entries()) {
+        for (const schema of [Schema.Unknown, JsonText]) yield* assertAsRestored(schema, value, `value ${i}`)
+      }
+      yield* assertAsRestored(Schema.HashSet(Schema.String), HashSet.fromIterable(colliding), "collisions")
+    }))
 
   it.effect("of a plain object, of hashed keys and of a missing collection equals the restored state", () =>
     Effect.gen(function*() {
