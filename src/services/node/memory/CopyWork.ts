@@ -50,11 +50,15 @@ export class CopyWork {
 
   /**
    * Tests the heap for work that can't pause to learn the result of a collection. The usage
-   * includes garbage. But V8 collects at the latest halfway between the live objects and the limit,
-   * so the usage passes this mark only if those take more than `heapShareMax`.
+   * includes garbage. But V8 begins to collect halfway between the live objects and the limit,
+   * so only a usage beyond that mark is worth a forced collection.
    */
-  readonly isShortNow = (): boolean =>
-    this.#heap !== undefined && this.#heap.used().heap > (1 + heapShareMax) / 2 * this.#heap.max.heap
+  readonly isShortNow = (): boolean => {
+    const heap = this.#heap
+    if (heap === undefined || heap.used().heap <= (1 + heapShareMax) / 2 * heap.max.heap) return false
+    heap.collectNow?.()
+    return heap.used().heap > heapShareMax * heap.max.heap
+  }
 
   constructor(heap: Heap | undefined) {
     this.#heap = heap

@@ -38,3 +38,12 @@ it.effect.each([[0.5, "done"], [0.85, undefined]] as const)(
       assert.strictEqual(yield* whileTimePasses(new CopyWork(heap).run("the copy", copy, { isAwaited: true })), result)
     }).pipe(Effect.provide(Logger.layer([])))
 )
+
+it.each([[0.5, false], [0.85, true]] as const)(
+  "a function that can't pause stops only if a forced collection confirms the shortage, here at a share of %s",
+  (share, isShort) => {
+    const heap = new FakeHeap()
+    Object.assign(heap, { usedShare: 0.95, collectNow: () => void (heap.usedShare = share) })
+    assert.strictEqual(new CopyWork(heap).isShortNow(), isShort)
+  }
+)
