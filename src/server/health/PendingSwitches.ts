@@ -13,7 +13,7 @@ export interface Switch {
   readonly running: number
   /** The members that lack the next version, are out of reach, or hold upgrades. */
   readonly waitsFor: ReadonlyArray<string>
-  /** The reason why the switch was called off, unless a deployment has begun since. */
+  /** The reason why the switch was called off, unless the leader is about to try again. */
   readonly failure: string | undefined
 }
 
@@ -29,7 +29,8 @@ export const findSwitches = (statuses: ReadonlyArray<Versions>, leaderId?: strin
     const ahead = all.findLast(({ newest }) => newest > running)
     if (ahead === undefined) return []
     const waitsFor = [...new Set([...ahead.waitsFor, ...holders])]
-    return { machine, running, waitsFor, failure: waitsFor.length === 0 ? ahead.failure : undefined }
+    const isCalledOff = waitsFor.length === 0 && ahead.retriesSoon !== true
+    return { machine, running, waitsFor, failure: isCalledOff ? ahead.failure : undefined }
   })
 }
 

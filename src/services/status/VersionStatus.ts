@@ -20,6 +20,8 @@ export const VersionStatus = Schema.Struct({
   /** The members that lack the next version, or that this server can't reach. */
   waitsFor: Schema.Array(Schema.String),
   /** The reason why converting the state to the next version last failed. Only on the leader. */
-  failure: Schema.optionalKey(Schema.String)
+  failure: Schema.optionalKey(Schema.String),
+  /** True if that attempt has run out of time, or a member has restarted since. */
+  retriesSoon: Schema.optionalKey(Schema.Boolean)
 })
 export type VersionStatus = typeof VersionStatus.Type

@@ -20,6 +20,7 @@ it.effect.each(
     ["ends with the switch", [pending, pending, done], undefined],
     ["ends with code 3 if the switch is called off", [pending, cluster({ failure: "it throws" }), done], 3],
     ["ignores a failure while a release is deployed", [cluster({ failure: "old", waitsFor: ["n3"] }), done], undefined],
+    ["outlasts a failure that is retried soon", [cluster({ failure: "slow", retriesSoon: true }), done], undefined],
     ["ends with code 1 if the switch is still pending", [pending], 1],
     ["ends with code 4 if a member may have a further version", [cluster({ running: 2 }, down("n3", 9000))], 4]
   ] as const

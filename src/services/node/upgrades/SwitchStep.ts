@@ -43,6 +43,8 @@ interface Failed {
   readonly _tag: "Failed"
   readonly problem: string
   readonly retryAtMs: number
+  /** True if the trial has run out of time, so that the next one may succeed with the same program. */
+  readonly isOverdue?: true
   /** The next trial gets at least this much time. */
   readonly patienceMs: number
 }
@@ -88,6 +90,10 @@ export const isTrial = (phase: Phase): phase is Trial => "members" in phase
 
 export const holdsCommands = (phase: Phase): boolean => isTrial(phase) && phase._tag !== "Preparing"
 
+/** Returns true after a failed trial that says nothing about the result of the next one. */
+export const retriesSoon = (phase: Phase, nowMs: number): boolean =>
+  phase._tag === "Failed" && (phase.isOverdue === true || phase.retryAtMs <= nowMs)
+
 export const unanswered = ({ answers, members }: Trial): ReadonlyArray<NodeId> =>
   members.filter((id) => !answers.has(id))
 
@@ -102,13 +108,14 @@ const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Tr
 
 const overdue = (trial: Trial, nowMs: number): Failed => {
   const late = unanswered(trial).join(" ") || "the leader"
-  const within = `within ${Math.round(trial.patienceMs / 1000)} s`
+  const { patienceMs } = trial
+  const within = `within ${Math.round(patienceMs / 1000)} s`
   if (trial._tag !== "Trying") {
     const problem = `${late} did not catch up ${within}`
-    return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs: trial.patienceMs }
+    return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs, isOverdue: true }
   }
   const problem = `${late} did not finish the conversion ${within}`
-  return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * trial.patienceMs, patienceMs: 2 * trial.patienceMs }
+  return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * patienceMs, patienceMs: 2 * patienceMs, isOverdue: true }
 }
 
 const problemIn = ({ answers }: Trial): string | undefined => {

@@ -297,7 +297,8 @@ export class UpgradeCoordinator implements Source {
       needed: this.#needed,
       ...(neededByKeys < version && { neededByKeys }),
       waitsFor: this.#isCurrent ? [] : this.#lacking(state, version + 1),
-      ...(phase._tag === "Failed" && { failure: phase.problem })
+      ...(phase._tag === "Failed" && { failure: phase.problem }),
+      ...(SwitchStep.retriesSoon(phase, this.#parts.now()) && { retriesSoon: true })
     }
   }
 }

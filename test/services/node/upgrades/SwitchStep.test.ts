@@ -35,3 +35,11 @@ it("gives a slow conversion twice the time at its next attempt", () => {
   assert.deepInclude(failed, { _tag: "Failed", problem: "n2 did not finish the conversion within 10 s" })
   assert.deepInclude(onTurn(failed, { ...facts, nowMs: 40_000 }), { _tag: "Preparing", patienceMs: 20_000 })
 })
+
+it("counts a failure as passing if time was short, or a member has restarted since", () => {
+  const failed = answered(trying, { _tag: "Failed", problem: "it threw" })
+  const restarted = onTurn(failed, { ...facts, isPossible: false })
+  const late = [trying, onTurn(idle, facts)].map((trial) => onTurn(trial, { ...facts, nowMs: 10_000 }))
+  const passing = [failed, restarted, ...late].map((phase) => SwitchStep.retriesSoon(phase, 10_000))
+  assert.deepStrictEqual(passing, [false, true, true, true])
+})

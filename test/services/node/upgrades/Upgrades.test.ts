@@ -146,6 +146,11 @@ describe.each([{ name: undefined }, { name: "sum" }])(
         yield* Effect.andThen(cluster.crash("n3"), TestClock.adjust("2 seconds"))
         yield* Effect.andThen(whileTimePasses(cluster.restart("n3")), TestClock.adjust("2 seconds"))
         assert.include((yield* versionsOf(cluster))?.failure, "pure")
+        assert.isUndefined((yield* versionsOf(cluster))?.retriesSoon)
+        const follower = (yield* leaderOf(cluster)) === "n1" ? "n2" : "n1"
+        yield* Effect.andThen(cluster.crash(follower), TestClock.adjust("2 seconds"))
+        assert.isTrue((yield* versionsOf(cluster))?.retriesSoon)
+        yield* whileTimePasses(cluster.restart(follower))
         yield* deploy(cluster, First)
         yield* deploy(cluster, Second)
         assert.strictEqual(yield* addSecond(cluster), 12)
