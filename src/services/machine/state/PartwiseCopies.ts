@@ -82,12 +82,12 @@ const itemsIn = (ast: SchemaAST.AST): Items | undefined => {
 const mayBeLarge = (ast: SchemaAST.AST): boolean => allParts(ast).some((part) => itemsIn(part) !== undefined)
 
 /**
- * Returns true if values may have a `HashMap` or `HashSet`. A comparison with its copy shows neither
- * an outdated hash nor an open mutation, so such a value is never shared as a whole.
+ * Returns true if values may have a `HashMap` or `HashSet`. Comparing it with its copy shows
+ * neither an outdated hash nor an open mutation, so such a value is never shared as a whole.
  */
 const hasHashes = (ast: SchemaAST.AST): boolean => allParts(ast).some((part) => collectionOf(part)?.keyOf !== undefined)
 
-/** Returns true for a `HashMap` after `beginMutation`, which later commands would change in place. */
+/** Returns true for a `HashMap` after `beginMutation`, which commands would change in place. */
 const isMutating = (collection: unknown): boolean => (collection as Properties)["_editable"] === true
 
 /** Returns a builder that has the first `count` items already. */

@@ -43,7 +43,7 @@ interface Failed {
   readonly _tag: "Failed"
   readonly problem: string
   readonly retryAtMs: number
-  /** True if the trial has run out of time, so that the next one may succeed with the same program. */
+  /** True if the trial has run out of time, so the same program may succeed next time. */
   readonly isOverdue?: true
   /** The next trial gets at least this much time. */
   readonly patienceMs: number
