@@ -330,6 +330,9 @@ class Archiver {
     const { archive, scope } = this.#parts
     const uploads = yield* this.#oneRound.withPermit(this.#openAndList())
     const { index, name, sizeBytes } = yield* Fiber.join(yield* Effect.forkIn(this.#putBase(uploads), scope))
+    // A replay fails while a gap precedes the base. If this upload fails, a later round reports it.
+    const putLogs = Effect.suspend(() => this.#uploads === uploads ? this.#putLogs(uploads, index) : Effect.void)
+    yield* Effect.ignore(this.#oneRound.withPermit(putLogs))
     return { location: Objects.locate(archive, name), index, sizeBytes }
   })
 
