@@ -41,6 +41,7 @@ it.live("stateAt gives a plain machine's earlier state, and refuses what the ser
       await titan.machine("till", till).read().catch(() => {})
       const before = await archivedNow()
       await titan.machine("till", till).propose(5)
+      const { revision } = await titan.put("booked", "")
       const at = await archivedNow()
       assert.deepStrictEqual(await stateAt("till", till, { archive, at: before }), { total: 0 })
       assert.deepStrictEqual(await stateAt("till", till, { archive, at }), { total: 5 })
@@ -52,10 +53,10 @@ it.live("stateAt gives a plain machine's earlier state, and refuses what the ser
       await expect(stateAt("till", till, { archive, at: "2000-01-01T00:00Z" })).rejects.toBeInstanceOf(HistoryError)
       await expect(stateAt("till", till, { archive, at: "2027-03-03" })).rejects.toThrow(/zone/)
       await expect(stateAt("till", till, { archive, at, signal: AbortSignal.abort("stop") })).rejects.toBe("stop")
-      // These handlers have the recorded text, so only the leader's checksums can reveal them.
+      // These handlers have the recorded text, so only the checksums after the moment reveal them.
       await soon(async () => {
-        const later = await archivedNow()
-        await expect(stateAt("till", adding(2), { archive, at: later })).rejects.toThrow(/compute another state/)
-        await expect(stateAt("till", adding(1, 1), { archive, at: later })).rejects.toThrow(/compute other results/)
+        await archivedNow()
+        await expect(stateAt("till", adding(2), { archive, at: revision })).rejects.toThrow(/compute another state/)
+        await expect(stateAt("till", adding(1, 1), { archive, at: revision })).rejects.toThrow(/compute other results/)
       })
     })))

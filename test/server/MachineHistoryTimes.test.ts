@@ -14,7 +14,8 @@ import * as TestClock from "effect/testing/TestClock"
 import * as ArchiveMemory from "../../src/features/archive/places/ArchiveMemory.ts"
 import { type HistoryError, replay, stateAt } from "../../src/server/MachineHistory.ts"
 import * as Machine from "../../src/services/Machine.ts"
-import { all, assertFails, Bank, clientOf, First, flip, inCluster, Second } from "./bank.ts"
+import { whileTimePasses } from "../../src/testing/TestCluster.ts"
+import { all, assertFails, Bank, Changed, clientOf, First, flip, inCluster, Second } from "./bank.ts"
 
 const pause = TestClock.adjust("3 seconds")
 
@@ -146,6 +147,34 @@ it.effect("the state at a moment needs nothing before the nearest snapshot, unle
     assert.strictEqual((yield* asked).total, 7)
   }))
 
+it.effect("a replay right after the upload of a snapshot has all its commands", () =>
+  inCluster(
+    { machines: { bank: First } },
+    Effect.fnUntraced(function*({ archive, cluster, uploadBase }) {
+      const bank = yield* clientOf(Bank, cluster.client)
+      for (const cents of [1, 2]) yield* bank.Add({ id: String(cents), cents })
+      const uploaded = Effect.andThen(uploadBase("n1"), Effect.sync(() => new Map(archive.objects)))
+      const copy = ArchiveMemory.make()
+      for (const [name, bytes] of yield* whileTimePasses(uploaded)) copy.objects.set(name, bytes)
+      assert.deepStrictEqual((yield* all(replay(First, { archive: copy }))).map(({ state }) => state.total), [1, 3])
+    })
+  ))
+
+it.effect.each([false, true])(
+  "an edited helper is noticed by the checksum after the moment (alone: %s)",
+  (alone) =>
+    inCluster(
+      { skipIdleTime: false, ...(alone ? { stateMachine: First } : { machines: { bank: First } }) },
+      Effect.fnUntraced(function*({ archive, cluster }) {
+        const bank = yield* clientOf(Bank, cluster.client, alone)
+        yield* Effect.andThen(bank.Add({ id: "overdraft", cents: -5 }), pause)
+        const options = { archive, alone, at: (yield* all(replay(First, { archive, alone })))[0]?.index ?? 0 }
+        assert.strictEqual((yield* stateAt(First, options)).total, -5)
+        yield* assertRefused(stateAt(Changed, options), "Differs", /other results/)
+      })
+    )
+)
+
 describe("the state at a moment is refused", () => {
   const Tally = Machine.make("tally", {
     commands: [Rpc.make("Add", { success: Schema.Int })],
@@ -153,7 +182,8 @@ describe("the state at a moment is refused", () => {
   })
   const implement = Tally.implement({ state: Schema.Int, initial: 0 })
   const Sum = (sum: number) => Result.succeed(sum)
-  const TallyLive = implement({ Add: (sum) => Result.succeed({ state: sum + 1, result: 1 }), Sum })
+  const Add = (sum: number) => Result.succeed({ state: sum + 1, result: 1 })
+  const TallyLive = implement({ Add, Sum })
   const recording = Effect.runSync(Effect.cached(inCluster(
     { machines: { tally: TallyLive } },
     Effect.fnUntraced(function*({ archive, cluster }) {
@@ -173,6 +203,27 @@ describe("the state at a moment is refused", () => {
       const same = Tally.implement({ state: Schema.Int, initial: 0, sameHandlers })(handlers)
       assert.strictEqual(yield* stateAt(same, options), 2)
     }))
+
+  it.effect("but not for a later command that the program lacks", () => {
+    const Wider = Machine.make("tally", {
+      commands: [Rpc.make("Add", { success: Schema.Int }), Rpc.make("Clear")],
+      queries: [Rpc.make("Sum", { success: Schema.Int })]
+    })
+    const tally = Wider.implement({ state: Schema.Int, initial: 0 })({
+      Add,
+      Clear: () => Result.succeed({ state: 0 }),
+      Sum
+    })
+    return inCluster(
+      { skipIdleTime: false, machines: { tally } },
+      Effect.fnUntraced(function*({ archive, cluster }) {
+        const client = yield* clientOf(Wider, cluster.client)
+        yield* Effect.all([client.Add(), pause, client.Clear(), pause])
+        const at = (yield* all(replay(tally, { archive })))[0]?.index ?? 0
+        assert.strictEqual(yield* stateAt(TallyLive, { archive, at }), 1)
+      })
+    )
+  })
 
   it.effect("if the cluster had no such machine", () =>
     Effect.flatMap(

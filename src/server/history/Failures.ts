@@ -7,6 +7,9 @@ import { HistoryError, notKept, unreadable } from "./HistoryError.ts"
 
 const startsMax = 10
 
+/** Returns true if an error says that this program can't read a stored command or state. */
+export const isOtherProgram = (error: object): boolean => "problem" in error && error.problem !== undefined
+
 /**
  * Turns an error into a `HistoryError`. Any advice on how to repair a server is replaced with
  * advice that fits a replay.

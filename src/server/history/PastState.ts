@@ -1,10 +1,11 @@
 /**
  * Computes the state that a machine had at one moment: restores a snapshot, and applies the entries
- * up to that moment. Unlike a replay, it keeps no steps and needs only one copy of the machine.
+ * up to that moment. Unlike a replay, it keeps no steps.
  *
  * No snapshot follows the moment to compare the state with. So the program is checked as at the
  * start of a restored server (`EditedHandlers.ts`): by the marks of the handlers, and by the
- * checksums of results, events and states that the leader has logged.
+ * checksums of results, events and states that the leader has logged. The checksums for the last
+ * commands come after the moment, so a second run goes on until it has met them.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -12,11 +13,14 @@ import type { Entry, LogIndex } from "../../domain/Entry.ts"
 import type { Archive } from "../../features/archive/Archive.ts"
 import * as ArchiveReader from "../../features/archive/reading/ArchiveReader.ts"
 import { describeMoment } from "../../features/archive/reading/RestorePlan.ts"
+import * as DropEntries from "../../services/machine/encoding/DropEntries.ts"
 import * as HandlerEntries from "../../services/machine/encoding/HandlerEntries.ts"
 import * as NamedRequests from "../../services/machine/encoding/NamedRequests.ts"
 import * as Reply from "../../services/machine/encoding/Reply.ts"
 import type { SchemaLayout } from "../../services/machine/encoding/SchemaLayout.ts"
+import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
 import type { HandlerRecord } from "../../services/machine/guards/HandlerRecord.ts"
+import { commandIn } from "../../services/machine/interface/EntryCommand.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { type Chain, chainOf } from "../../services/machine/typed/Definition.ts"
 import { type PlainMachine, reducerOf } from "../../services/named-machines/PlainMachine.ts"
@@ -25,7 +29,7 @@ import * as Replay from "../../services/node/recovery/Replay.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { firstLevel } from "../../support/Features.ts"
 import { messageOf } from "../../support/Properties.ts"
-import { explained, isRefusal } from "./Failures.ts"
+import { explained, isOtherProgram, isRefusal } from "./Failures.ts"
 import { HistoryError, unreadable } from "./HistoryError.ts"
 import * as Moments from "./Moments.ts"
 import type { Recorder } from "./Recorder.ts"
@@ -50,6 +54,8 @@ export const ofPlain = (name: string, machine: PlainMachine): Target => ({
 
 type Source = Pick<Sources.Source, "base" | "content" | "entries">
 
+type Extended = Pick<ArchiveReader.Opened, "extended">
+
 const differs = (problem: string): HistoryError =>
   new HistoryError({
     reason: "Differs",
@@ -73,12 +79,17 @@ const findEdit = (handlers: HandlerRecord): HistoryError | undefined => {
   })
 }
 
-/** Makes the replay die when it runs a handler that may not do what the servers did. */
-const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): void => {
+/**
+ * Makes the replay die when it runs a handler that may not do what the servers did. Returns a
+ * function that gives the index of the latest entry that has run a handler, or 0.
+ */
+const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): () => LogIndex => {
   const { handlers } = recorder.running
   let isChecked = false
+  let lastRun = 0
   recorder.observe = ({ command, index }, runs) => {
     if (HandlerEntries.isMarked(command)) isChecked = false
+    if (runs.length > 0) lastRun = index
     if (runs.length === 0 || isChecked) return
     if ((state.level?.level ?? 0) < levelMin) {
       throw unreadable(`entry ${index} ran below feature level ${levelMin}. Restore a server from the archive instead`)
@@ -87,6 +98,7 @@ const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): void => {
     if (edit !== undefined) throw edit
     isChecked = true
   }
+  return () => lastRun
 }
 
 /** Returns the machine's own entries, in the form that they would have if it ran alone. */
@@ -103,7 +115,7 @@ const replayed = Effect.fnUntraced(
     const options = { ...target, steps: new Steps(chain), from: Infinity, upgrade: false }
     const { level, machine, names, recorder, running, sessions } = yield* Replayer.restored(options, content)
     const state: Replay.State = { sessions, level, index: base }
-    guard(recorder, state, target.levelMin)
+    const lastRun = guard(recorder, state, target.levelMin)
     const own = isAlone ? entries : Stream.map(entries, (some) => ownEntries(name, some))
     const [check] = yield* EditedHandlers.findStateChecks(recorder.service, own)
     const apply = Effect.fnUntraced(function*(block: ReadonlyArray<Entry>) {
@@ -122,11 +134,54 @@ const replayed = Effect.fnUntraced(
     if (number !== current.definition.version) {
       return yield* unreadable(`at ${when}, the machine had version ${number}. Use the program that ran then`)
     }
-    return current
+    return { current, lastRun: lastRun() }
   },
   Replayer.quietly,
   Effect.catchDefect((defect) => isRefusal(defect) ? Effect.fail(defect) : Effect.die(defect))
 )
+
+/**
+ * Returns the index of the last of the checksums that cover the entry `lastRun`: the next one of
+ * the state, and the next two of results, because the first of those may be unfinished
+ * (`OutcomeSums.ts`). It stops at a switch or a drop, after which other handlers run, or none.
+ */
+const findLastCheck = Effect.fnUntraced(
+  function*({ isAlone, name }: Target, { extended }: Extended, lastRun: LogIndex) {
+    let last = 0
+    let sums = 0
+    let hasState = false
+    const goesOn = (entry: Entry): boolean => {
+      const bytes = entry.index > lastRun ? commandIn(entry) : undefined
+      if (bytes === undefined) return true
+      const own = isAlone ? bytes : NamedRequests.requestFor(name, bytes)
+      if (own === undefined) return DropEntries.machineIn(bytes) !== name
+      if (VersionEntries.isMarked(own)) return false
+      const check = HandlerEntries.decode(own)
+      const isState = !hasState && check?._tag === "State" && check.index >= lastRun
+      if (isState || (check?._tag === "Sums" && ++sums <= 2)) last = entry.index
+      hasState ||= isState
+      return !hasState || sums < 2
+    }
+    yield* Stream.runForEachWhile(extended, (some) => Effect.sync(() => some.every(goesOn)))
+    return last
+  }
+)
+
+/** Returns the machine after the entry `last`, if the checksums after that entry agree too. */
+const verified = Effect.fnUntraced(function*(target: Target, source: Source & Extended, last: LogIndex, when: string) {
+  const { current, lastRun } = yield* replayed(target, source, when)
+  const end = lastRun === 0 ? 0 : yield* findLastCheck(target, source, lastRun)
+  if (end <= last) return current
+  // The first run can't simply go on. It may have ended inside a pack, and a handler may modify the
+  // state that it has returned.
+  const entries = source.extended.pipe(
+    Stream.takeUntil((some) => some.some(({ index }) => index >= end)),
+    Stream.map((some) => some.filter(({ index }) => index <= end))
+  )
+  // The program of that moment need not be able to read the commands of a later release.
+  yield* Effect.catchIf(replayed(target, { ...source, entries }, `revision ${end}`), isOtherProgram, () => Effect.void)
+  return current
+})
 
 /**
  * Returns the state at a moment of an archive, converted to the machine's newest version. Throws a
@@ -147,8 +202,8 @@ export const at = (
     const { definition: { version }, held: { state } } = yield* ArchiveReader.read(
       archive,
       moment,
-      ({ content, log, snapshot }) =>
-        replayed(target, { base: snapshot.last.index, content, entries: log.entries }, when)
+      ({ content, extended, log: { entries, last }, snapshot }) =>
+        verified(target, { base: snapshot.last.index, content, entries, extended }, last.index, when)
     )
     return yield* Effect.try({
       try: () => new Steps(target.chain).stateOf({ state, version }),
@@ -169,6 +224,7 @@ export interface PlainSource extends Pick<Sources.Source, "base" | "last"> {
   readonly isAlone: boolean
   readonly content: AsyncIterable<Uint8Array>
   readonly entries: AsyncIterable<ReadonlyArray<Entry>>
+  readonly extended: AsyncIterable<ReadonlyArray<Entry>>
 }
 
 /** A state of the version that ran, in the form that a snapshot of this release would store. */
@@ -185,8 +241,9 @@ const streamOf = <A>(items: AsyncIterable<A>): Stream.Stream<A, StorageError> =>
   )
 
 /** Resolves with the state after the last entry of the source, or rejects with a `HistoryError`. */
-export const stored = (target: Target, { base, content, entries, last }: PlainSource): Promise<Stored> => {
-  return replayed(target, { base, content: streamOf(content), entries: streamOf(entries) }, `revision ${last}`).pipe(
+export const stored = (target: Target, { base, content, entries, extended, last }: PlainSource): Promise<Stored> => {
+  const source = { base, content: streamOf(content), entries: streamOf(entries), extended: streamOf(extended) }
+  return verified(target, source, last, `revision ${last}`).pipe(
     Effect.map(({ definition, format, held }) => ({
       version: definition.version,
       layout: format.state,

@@ -40,6 +40,11 @@ export interface Opened extends Restore.Source {
    * restore behaves the same whichever base was chosen.
    */
   readonly log: NonNullable<Restore.Source["log"]>
+  /**
+   * The entries after the base, continued past the moment, where the leader's checksums for it are.
+   * They end at the second base after the moment, or at a log that is missing or damaged.
+   */
+  readonly extended: Stream.Stream<ReadonlyArray<Entry>, StorageError>
   readonly history: string
   /**
    * The name of the history's folder. Unlike `history`, it is the same whether the caller gave
@@ -289,9 +294,12 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     Stream.mapError(toStorageError)
   )
   const { term, timeMs } = index === base.index ? { ...head.last, ...base } : yield* describeEntry(state, period, index)
-  const entries = Stream.suspend(() =>
-    entriesOf(state, { first: base.index + 1, last: index }, new Forks.Seams(state.archive.location, base))
-  ).pipe(
+  const entriesUpTo = (last: LogIndex) =>
+    Stream.suspend(() =>
+      entriesOf(state, { first: base.index + 1, last }, new Forks.Seams(state.archive.location, base))
+    )
+  const extendedLast = Math.min(kept.last, period.bases.filter((one) => one.index > index)[1]?.index ?? Infinity)
+  const entries = entriesUpTo(index).pipe(
     Stream.map((batch) =>
       cut !== undefined && batch.at(-1)?.index === index ? batch.with(batch.length - 1, cut) : batch
     ),
@@ -303,6 +311,13 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
     snapshot: { ...SnapshotFormat.described(head), sizeBytes: base.sizeBytes },
     content,
     log: { last: { term, index }, entries },
+    extended: Stream.catch(
+      entriesUpTo(extendedLast),
+      (error) =>
+        error.reason === "Damaged" || error.reason === "NotRestorable"
+          ? Stream.empty
+          : Stream.fail(toStorageError(error))
+    ),
     endsInPack: cut !== undefined,
     history: state.listing.history,
     folder: basename(locationOf(state)),
