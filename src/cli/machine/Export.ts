@@ -26,6 +26,10 @@ export const command = Command.make("export", {
       "The module that exports the machine with its handlers, and starts no server. Needed if the machine has changed between the archive's last snapshot and the moment"
     )
   ),
+  withSecrets: Flag.Boolean("with-secrets").pipe(
+    Flag.withDefault(false),
+    Flag.withDescription("Export a state that has Redacted values, and print them in plain text")
+  ),
   ...SnapshotSave.clusterFlags
 }, (flags) => Effect.flatMap(loadExporter, ({ run }) => run(flags))).pipe(
   Command.withDescription(

@@ -21,7 +21,7 @@ const writer = Tokens.create("writer", "write")
 const program = join(import.meta.dirname, "exportedMachines.ts")
 
 /** Starts a server, and waits for the first snapshot in its archive. */
-const start = Effect.fnUntraced(function*(kind: "typed" | "plain" | "alone") {
+const start = Effect.fnUntraced(function*(kind: "typed" | "plain" | "alone" | "secret") {
   const server = yield* single
   const folder = yield* Titan.directory
   const temporary = yield* Titan.directory
@@ -70,7 +70,6 @@ it.live("a cluster, its backup and its archive give the same lines, or none", ()
     const at = new Date().toISOString()
     const backup = join(folder, "backup")
     yield* here("snapshot", "save", backup)
-    assertRefused(yield* run(["ledger"], writer), 1, /admin/)
     yield* here("machine", "call", "ledger", "Book", `{"account":"bob"}`)
     const present = parsed(yield* run(["ledger"]))
     assert.deepStrictEqual(present.rows, [ada, { ...ada, key: "bob" }])
@@ -97,21 +96,34 @@ it.live("a cluster, its backup and its archive give the same lines, or none", ()
     const bytes = readFileSync(backup)
     writeFileSync(backup, bytes.fill(0x55, bytes.length - 40, bytes.length - 30))
     assertRefused(yield* run(["ledger", "--from", backup]), 1, /damaged/)
+  }), { tags: "long/cli" })
+
+it.live("the export of a cluster needs the role admin, and prints Redacted values only on request", () =>
+  Effect.gen(function*() {
+    const { here, run } = yield* start("secret")
+    yield* here("machine", "call", "safe", "Touch")
+    assertRefused(yield* run(["safe", "--with-secrets"], writer), 1, /admin/)
+    assertRefused(yield* run(["safe"]), 2, /has Redacted values.* add --with-secrets/)
+    assert.deepStrictEqual(parsed(yield* run(["safe", "--with-secrets"])).rows, [{ path: "", value: "hunter2" }])
   }))
 
-it.live("a plain machine is exported from the cluster, and from the archive with its module", () =>
-  Effect.gen(function*() {
-    const { archive, archived, run, url } = yield* start("plain")
-    yield* Effect.promise(async () => {
-      await using titan = connect({ endpoints: [url], token: writer.token })
-      await titan.machine("visits").propose(null)
-    })
-    const { revision, rows } = parsed(yield* run(["visits"]))
-    assert.deepStrictEqual(rows, [{ path: "count", value: 1 }])
-    yield* archived(revision)
-    assert.deepStrictEqual(parsed(yield* run(["visits", "--from", archive, "--program", program])).rows, rows)
-    assertRefused(yield* run(["other", "--from", archive, "--program", program]), 2, /exports no machine other/)
-  }))
+it.live(
+  "a plain machine is exported from the cluster, and from the archive with its module",
+  () =>
+    Effect.gen(function*() {
+      const { archive, archived, run, url } = yield* start("plain")
+      yield* Effect.promise(async () => {
+        await using titan = connect({ endpoints: [url], token: writer.token })
+        await titan.machine("visits").propose(null)
+      })
+      const { revision, rows } = parsed(yield* run(["visits"]))
+      assert.deepStrictEqual(rows, [{ path: "count", value: 1 }])
+      yield* archived(revision)
+      assert.deepStrictEqual(parsed(yield* run(["visits", "--from", archive, "--program", program])).rows, rows)
+      assertRefused(yield* run(["other", "--from", archive, "--program", program]), 2, /exports no machine other/)
+    }),
+  { tags: "long/cli" }
+)
 
 it.live("a machine that runs without the store is exported too", () =>
   Effect.gen(function*() {
@@ -133,4 +145,12 @@ it.live("the snapshot of a restored directory that has not run is refused", () =
   Effect.gen(function*() {
     const snapshot = join(import.meta.dirname, "../../fixtures/replay-5/004108072012296-125337891.snapshot")
     assertRefused(yield* Titan.runHere(["machine", "export", "ledger", "--from", snapshot]), 1, /has not run since/)
+  }))
+
+it.live("a snapshot of a release that didn't mark Redacted values is exported only on request", () =>
+  Effect.gen(function*() {
+    const snapshot = join(import.meta.dirname, "../../fixtures/ordered-named-1/004111681191945-125478552.snapshot")
+    const args = ["machine", "export", "waiting", "--from", snapshot]
+    assertRefused(yield* Titan.runHere(args), 2, /before Titan 0.8.0 .* --with-secrets/)
+    assert.lengthOf(parsed(yield* Titan.run([...args, "--with-secrets"])).rows, 3)
   }))

@@ -32,6 +32,7 @@ import { type CommandFailed, failed, notMet, usageError } from "../../ExitCodes.
 import { failure } from "../../sql/Export.ts"
 import * as StandardError from "../../text/StandardError.ts"
 import * as StandardOutput from "../../text/StandardOutput.ts"
+import type { HasSecrets } from "./JsonValues.ts"
 import * as ProgramModule from "./ProgramModule.ts"
 import * as StateLines from "./StateLines.ts"
 import * as StoredState from "./StoredState.ts"
@@ -40,6 +41,7 @@ export interface Flags extends Moment.Flags, SnapshotSave.ClusterFlags {
   readonly machine: string
   readonly from: Option.Option<string>
   readonly program: Option.Option<string>
+  readonly withSecrets: boolean
 }
 
 const progressMs = 1000
@@ -60,17 +62,23 @@ const makeProgress = Effect.map(Clock.currentTimeMillis, (startMs) => {
 const encoder = new TextEncoder()
 
 /** Prints the lines of a state. `isOpen` is false if the output was closed before their end. */
-const print = Effect.fnUntraced(function*<E>({ content, layout, version }: StoredState.State<E>) {
+const print = Effect.fnUntraced(function*<E>(state: StoredState.State<E>, withSecrets: boolean) {
+  const { content, isEarly, layout, version } = state
   const incoming = new Incoming<E>(yield* Stream.toPull(content))
   if (layout === undefined || !StateContent.hasMark(yield* incoming.peek(StateContent.markBytes))) {
     const problem = "the snapshot doesn't describe this state, because an early release or your own code has written it"
+    return yield* new StoredState.NeedsProgram({ problem })
+  }
+  if (isEarly === true && !withSecrets) {
+    const problem = "a snapshot from before Titan 0.8.0 doesn't show whether the state has Redacted values, "
+      + "which only --with-secrets may print"
     return yield* new StoredState.NeedsProgram({ problem })
   }
   yield* incoming.take(StateContent.markBytes)
   const progress = yield* makeProgress
   let lines = 0
   const isOpen = yield* StandardOutput.write(
-    StateLines.read(incoming, layout).pipe(
+    StateLines.read(incoming, layout, withSecrets).pipe(
       Stream.chunks,
       Stream.tap((some) => progress(`wrote ${counted(lines += some.length, "line")}`)),
       Stream.map((some) => encoder.encode(`${some.join("\n")}\n`))
@@ -88,41 +96,57 @@ const noMachine = (name: string, machines: ReadonlyArray<string>, revision: numb
 }
 
 /** Reads the whole source once, so that damage and a wrong name show before the first line. */
-const examine = Effect.fnUntraced(function*(given: Source, machine: string) {
-  const base = given.snapshot.last.index
-  const revision = given.log?.last.index ?? base
-  yield* tell(`reading the snapshot of revision ${base}`)
-  yield* Stream.runDrain(given.content)
-  const progress = yield* makeProgress
-  const { hasStore, machines, source } = yield* ArchivedMachines.observe(given)
-  const entries = Stream.tap(
-    source.log?.entries ?? Stream.empty,
-    (some) => progress(`read the log up to revision ${some.at(-1)?.index} of ${revision}`)
-  )
-  const name = hasStore ? machine : undefined
-  let isChanged = hasStore && !machines().includes(machine)
-  const dropped = new Set<string>()
-  const note = (entry: Entry): void => {
-    isChanged ||= StoredState.mayChange(entry, name)
-    for (const { command } of commandsIn(entry)) {
-      const gone = DropEntries.machineIn(command)
-      if (gone !== undefined) dropped.add(gone)
+const examine = Effect.fnUntraced(
+  function*(given: Source & Partial<Pick<ArchiveReader.Opened, "extended">>, machine: string) {
+    const base = given.snapshot.last.index
+    const revision = given.log?.last.index ?? base
+    yield* tell(`reading the snapshot of revision ${base}`)
+    yield* Stream.runDrain(given.content)
+    const progress = yield* makeProgress
+    const { hasStore, machines, source } = yield* ArchivedMachines.observe(given)
+    const entries = Stream.tap(
+      source.log?.entries ?? Stream.empty,
+      (some) => progress(`read the log up to revision ${some.at(-1)?.index} of ${revision}`)
+    )
+    const name = hasStore ? machine : undefined
+    let isChanged = hasStore && !machines().includes(machine)
+    const dropped = new Set<string>()
+    const note = (entry: Entry): void => {
+      isChanged ||= StoredState.mayChange(entry, name)
+      for (const { command } of commandsIn(entry)) {
+        const gone = DropEntries.machineIn(command)
+        if (gone !== undefined) dropped.add(gone)
+      }
+    }
+    yield* Stream.runForEach(entries, (some) => Effect.sync(() => some.forEach(note)))
+    const present = machines().filter((one) => !dropped.has(one) && databaseOf(one) === undefined)
+    if (hasStore && !present.includes(machine)) return yield* noMachine(machine, present, revision)
+    return {
+      base,
+      revision,
+      name,
+      isChanged,
+      content: source.content,
+      entries,
+      extended: given.extended ?? Stream.empty
     }
   }
-  yield* Stream.runForEach(entries, (some) => Effect.sync(() => some.forEach(note)))
-  const present = machines().filter((one) => !dropped.has(one) && databaseOf(one) === undefined)
-  if (hasStore && !present.includes(machine)) return yield* noMachine(machine, present, revision)
-  return { base, revision, name, isChanged, content: source.content, entries }
-})
+)
 
 type Examined = Effect.Success<ReturnType<typeof examine>>
 
-const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, name }: Examined) {
+type Failure = StorageError | StoredState.NeedsProgram | HasSecrets
+
+const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, name }: Examined, withSecrets: boolean) {
   if (isChanged) {
     const problem = `the machine has changed since the archive's snapshot of revision ${base}`
     return yield* new StoredState.NeedsProgram({ problem })
   }
-  const printed = yield* StoredState.read(content, name, print<StorageError | StoredState.NeedsProgram>)
+  const printed = yield* StoredState.read(
+    content,
+    name,
+    (state: StoredState.State<Failure>) => print(state, withSecrets)
+  )
   if (printed !== undefined) return printed
   const message =
     "this snapshot comes from a directory that was restored and has not run since. Export from the archive"
@@ -131,23 +155,35 @@ const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, na
 
 const toFailed = (error: unknown): CommandFailed => failure(failed, "HistoryError", messageOf(error))
 
-const printReplayed = Effect.fnUntraced(function*(examined: Examined, replay: ProgramModule.Replay) {
-  const { base, name, revision } = examined
-  yield* tell(`running the handlers up to revision ${revision}`)
-  const content = yield* Stream.toAsyncIterableEffect(examined.content)
-  const entries = yield* Stream.toAsyncIterableEffect(examined.entries)
-  const source = { base, last: revision, isAlone: name === undefined, content, entries }
-  const stored = yield* Effect.tryPromise({ try: () => replay(source), catch: toFailed })
-  return yield* print({ ...stored, content: Stream.fromAsyncIterable(stored.content, toFailed) })
-})
+const printReplayed = Effect.fnUntraced(
+  function*(examined: Examined, replay: ProgramModule.Replay, withSecrets: boolean) {
+    const { base, name, revision } = examined
+    yield* tell(`running the handlers up to revision ${revision}`)
+    const content = yield* Stream.toAsyncIterableEffect(examined.content)
+    const entries = yield* Stream.toAsyncIterableEffect(examined.entries)
+    const extended = yield* Stream.toAsyncIterableEffect(examined.extended)
+    const source = { base, last: revision, isAlone: name === undefined, content, entries, extended }
+    const stored = yield* Effect.tryPromise({ try: () => replay(source), catch: toFailed })
+    return yield* print({ ...stored, content: Stream.fromAsyncIterable(stored.content, toFailed) }, withSecrets)
+  }
+)
 
 /** Prints the state, and then the line that marks the export as complete. */
-const printAll = Effect.fnUntraced(function*(machine: string, examined: Examined, replay?: ProgramModule.Replay) {
-  const { isOpen, lines, version } = yield* printSnapshot(examined).pipe(
-    Effect.catchTag("NeedsProgram", (error) => replay ? printReplayed(examined, replay) : Effect.fail(error)),
+const printAll = Effect.fnUntraced(function*(flags: Flags, examined: Examined, replay?: ProgramModule.Replay) {
+  const { machine, withSecrets } = flags
+  const { isOpen, lines, version } = yield* printSnapshot(examined, withSecrets).pipe(
+    Effect.catchTag(
+      "NeedsProgram",
+      (error) => replay ? printReplayed(examined, replay, withSecrets) : Effect.fail(error)
+    ),
     Effect.catchTag("NeedsProgram", ({ problem }) =>
       Effect.fail(usageError(
         `nothing was exported: ${problem}. Add --program FILE, with the module that exports the machine's handlers`
+      ))),
+    Effect.catchTag("HasSecrets", () =>
+      Effect.fail(usageError(
+        `the state of ${machine} has Redacted values, so the export has stopped before the first of them. `
+          + "To print them in plain text, add --with-secrets"
       )))
   )
   const end = { complete: true, machine, version, revision: examined.revision, lines }
@@ -180,7 +216,7 @@ export const run = Effect.fnUntraced(
     const replay = Option.isSome(flags.program) ? yield* ProgramModule.load(flags.program.value, machine) : undefined
     if (from === undefined || kind === "file") {
       const backup = from === undefined ? yield* download(flags) : yield* BackupFile.open(from)
-      return yield* printAll(machine, yield* examine(backup, machine), replay)
+      return yield* printAll(flags, yield* examine(backup, machine), replay)
     }
     yield* withAllHistories(
       from,
@@ -194,7 +230,7 @@ export const run = Effect.fnUntraced(
         yield* warnOfForks(archive.location, moment, opened)
         for (const problem of opened.damage()) yield* StandardError.warn(problem)
         yield* tell(`the archive has revision ${examined.revision} for ${formatTime(opened.timeMs)}`)
-        yield* printAll(machine, examined, replay)
+        yield* printAll(flags, examined, replay)
       })
     )
   },

@@ -6,6 +6,7 @@
  * snapshot's *layout*, its description of the schema, has their names.
  */
 import * as BigDecimal from "effect/BigDecimal"
+import * as Data from "effect/Data"
 import * as DateTime from "effect/DateTime"
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
@@ -60,19 +61,8 @@ const scalars = new Map<string, (stored: unknown) => unknown>([
   ["Omitted", () => undefined]
 ])
 
-/** Removes the boxes that only say how a value was stored. */
-export const opened = (tree: unknown): unknown => {
-  if (!(tree instanceof Box)) return tree
-  const { type, value } = tree
-  if (type === "Unfit" || type === "LabelledRedacted") return opened((value as Parts)[1])
-  if (type === "Precise") {
-    const [leaf, encoded, exact] = value as Parts
-    // Prefer the exact form of an untyped value, because JSON turns a `Map` into `{}`.
-    return opened(leaf === "Unknown" ? exact ?? encoded : encoded)
-  }
-  const hasOwnForm = !(value instanceof Box) && (scalars.has(type) || type === "Option" || type === "Result")
-  return hasOwnForm ? tree : opened(value)
-}
+/** The state has a `Redacted` value, and the operator has not asked for those. */
+export class HasSecrets extends Data.TaggedError("HasSecrets") {}
 
 export const isObject = (tree: unknown): tree is Properties =>
   typeof tree === "object" && tree !== null && !Array.isArray(tree) && !(tree instanceof Box) &&
@@ -82,9 +72,11 @@ export class JsonValues {
   readonly #nodes: SchemaLayout["nodes"]
   /** The fields of each struct, by the keys that a tree may have for them. */
   readonly #fields = new Map<Node, ReadonlyMap<string, Struct["fields"][number]>>()
+  readonly #withSecrets: boolean
 
-  constructor({ nodes }: SchemaLayout) {
+  constructor({ nodes }: SchemaLayout, withSecrets: boolean) {
     this.#nodes = nodes
+    this.#withSecrets = withSecrets
     for (const node of nodes) {
       if (node._tag !== "Struct") continue
       this.#fields.set(node, new Map(node.fields.flatMap((one) => [[one.name, one], [`\0${one.id}`, one]])))
@@ -93,6 +85,24 @@ export class JsonValues {
 
   get root(): Place {
     return this.#nodes[0]
+  }
+
+  /**
+   * Removes the boxes that only say how a value was stored. Throws `HasSecrets` for a `Redacted`
+   * that the schema doesn't declare, as under `Schema.Unknown`, because only its box shows that.
+   */
+  opened(tree: unknown): unknown {
+    if (!(tree instanceof Box)) return tree
+    const { type, value } = tree
+    if ((type === "Redacted" || type === "LabelledRedacted") && !this.#withSecrets) throw new HasSecrets()
+    if (type === "Unfit" || type === "LabelledRedacted") return this.opened((value as Parts)[1])
+    if (type === "Precise") {
+      const [leaf, encoded, exact] = value as Parts
+      // Prefer the exact form of an untyped value, because JSON turns a `Map` into `{}`.
+      return this.opened(leaf === "Unknown" ? exact ?? encoded : encoded)
+    }
+    const hasOwnForm = !(value instanceof Box) && (scalars.has(type) || type === "Option" || type === "Result")
+    return hasOwnForm ? tree : this.opened(value)
   }
 
   /** Returns the alternatives of a place that have this kind. Only a union has several. */
@@ -154,7 +164,7 @@ export class JsonValues {
 
   /** Returns a value that `JSON.stringify` writes without loss or error. */
   of(stored: unknown, place: Place): unknown {
-    const tree = opened(stored)
+    const tree = this.opened(stored)
     if (typeof tree === "number") return numberOf(tree)
     if (typeof tree === "bigint" || typeof tree === "symbol") return String(tree)
     if (typeof tree !== "object" || tree === null) return tree

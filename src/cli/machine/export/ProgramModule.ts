@@ -6,6 +6,7 @@
  * A plain machine depends on neither, and its program may lack Effect, so the bundle runs that one.
  */
 import * as Effect from "effect/Effect"
+import { Console } from "node:console"
 import { createRequire } from "node:module"
 import { dirname, join, resolve } from "node:path"
 import * as PastState from "../../../server/history/PastState.ts"
@@ -40,6 +41,8 @@ const find = (exported: Readonly<Record<string, unknown>>, name: string): unknow
 }
 
 const replayWith = (path: string, name: string): Replay => {
+  // Standard output carries the export, so the program must not log there.
+  globalThis.console = new Console(process.stderr)
   const require = createRequire(path)
   const machine = find(require(path), name)
   const chain = definitionsOf(machine)

@@ -12,7 +12,7 @@ import { Code } from "../../../services/machine/state/Tokens.ts"
 import { jsonType } from "../../../services/machine/state/Tree.ts"
 import { type Open, TreeReader } from "../../../services/machine/state/TreeReader.ts"
 import type { Incoming } from "../../../services/snapshot-content/ContentFrames.ts"
-import { type Field, isObject, JsonValues, opened, type Place } from "./JsonValues.ts"
+import { type Field, HasSecrets, isObject, JsonValues, type Place } from "./JsonValues.ts"
 
 type Lines = Generator<string, void>
 
@@ -29,8 +29,8 @@ class Writer {
   /** The number of rows that the current collection has had. */
   #rows = 0
 
-  constructor(layout: SchemaLayout) {
-    this.#values = new JsonValues(layout)
+  constructor(values: JsonValues) {
+    this.#values = values
   }
 
   #row(path: string, key: unknown, tree: unknown, place: Place): string {
@@ -44,7 +44,9 @@ class Writer {
     for (const item of items) {
       const place = values.itemOf(array, this.#rows)
       // A layout describes every map as a list of pairs.
-      const pair = place?._tag === "Array" && isTuple(place) && place.elements.length === 2 ? opened(item) : undefined
+      const pair = place?._tag === "Array" && isTuple(place) && place.elements.length === 2
+        ? values.opened(item)
+        : undefined
       yield Array.isArray(pair)
         ? this.#row(text, values.of(pair[0], values.itemOf(place, 0)) ?? null, pair[1], values.itemOf(place, 1))
         : this.#row(text, this.#rows, item, place)
@@ -62,7 +64,7 @@ class Writer {
   /** Writes a value that is completely read, except for the parts that `unfinished` has taken. */
   *finished(stored: unknown, path: Path, place: Place): Lines {
     const values = this.#values
-    const tree = opened(stored)
+    const tree = values.opened(stored)
     const member = values.memberFor(place, tree)
     if (isObject(tree)) {
       yield* this.#properties(path, member, values.fieldsOf(member, tree))
@@ -104,13 +106,18 @@ class Writer {
 }
 
 /** Streams the lines of a tree, without line breaks. `incoming` begins with its first piece. */
-export const read = <E>(incoming: Incoming<E>, layout: SchemaLayout): Stream.Stream<string, E> =>
-  Stream.suspend(() => {
+export const read = <E>(
+  incoming: Incoming<E>,
+  layout: SchemaLayout,
+  withSecrets: boolean
+): Stream.Stream<string, E | HasSecrets> =>
+  Stream.suspend((): Stream.Stream<string, E | HasSecrets> => {
+    if (layout.hasSecrets === true && !withSecrets) return Stream.fail(new HasSecrets())
     const reader = new TreeReader()
-    const writer = new Writer(layout)
+    const writer = new Writer(new JsonValues(layout, withSecrets))
     const next = Effect.gen(function*() {
       reader.read(yield* incoming.frame, yield* incoming.frame)
       return [[...writer.linesOf(reader)], reader.isDone ? Option.none() : Option.some(undefined)] as const
-    })
+    }).pipe(Effect.catchDefect((defect) => defect instanceof HasSecrets ? Effect.fail(defect) : Effect.die(defect)))
     return Stream.paginate(undefined, () => next)
   })

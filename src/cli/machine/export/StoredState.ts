@@ -15,10 +15,13 @@ import * as StoredLayouts from "../../../services/machine/versions/StoredLayouts
 import * as NamedContent from "../../../services/named-machines/NamedContent.ts"
 import { timeIn } from "../../../services/node/own-entries/BatchTimes.ts"
 import * as SessionContent from "../../../services/snapshot-content/SessionContent.ts"
+import { firstLevel } from "../../../support/Features.ts"
 
 export interface State<E> {
   readonly version: number
   readonly layout: SchemaLayout | undefined
+  /** True if the layout may come from a release before 0.8.0, which never sets `hasSecrets`. */
+  readonly isEarly?: boolean
   /** The bytes that `StateContent.ts` has written. */
   readonly content: Stream.Stream<Uint8Array, E>
 }
@@ -37,18 +40,21 @@ export const read = Effect.fnUntraced(function*<A, E, E2, R>(
 ): Effect.fn.Return<A | undefined, E | E2, Exclude<R, Scope.Scope>> {
   const services = yield* Effect.context<Exclude<R, Scope.Scope>>()
   let result: A | undefined
+  let isEarly = true
   const open = (content: Stream.Stream<Uint8Array, E | E2>, layout?: SchemaLayout): Effect.Effect<void, E | E2> =>
     Effect.gen(function*() {
       const stored = yield* ReducerContent.split(content)
       const { state, version } = stored
-      result = yield* use({ version, layout: layout ?? StoredLayouts.find(stored)?.state, content: state })
+      result = yield* use({ version, isEarly, layout: layout ?? StoredLayouts.find(stored)?.state, content: state })
     }).pipe(Effect.scoped, Effect.provideContext(services))
-  yield* SessionContent.read(snapshot, (whole) =>
-    name === undefined ? open(whole) : NamedContent.read<E | E2>(whole, {
+  yield* SessionContent.read(snapshot, (whole, raised) => {
+    isEarly = (raised?.level ?? 0) < firstLevel.storedLayouts
+    return name === undefined ? open(whole) : NamedContent.read<E | E2>(whole, {
       begin: () => {},
       store: () => Effect.void,
       machine: (head, own) => head.name === name ? open(own, head.state) : Effect.void
-    }))
+    })
+  })
   return result
 })
 

@@ -12,7 +12,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as StateLines from "../../../../src/cli/machine/export/StateLines.ts"
-import { describe } from "../../../../src/services/machine/encoding/SchemaLayout.ts"
+import { describeState } from "../../../../src/services/machine/encoding/SchemaLayout.ts"
 import { latestEncodings } from "../../../../src/services/machine/state/LevelRules.ts"
 import * as StateContent from "../../../../src/services/machine/state/StateContent.ts"
 import { chainOf } from "../../../../src/services/machine/typed/Definition.ts"
@@ -22,11 +22,11 @@ import * as SortedMap from "../../../../src/services/SortedMap.ts"
 import * as Table from "../../../../src/services/Table.ts"
 
 /** Returns the parsed lines, and the size of the largest group that was emitted at once. */
-const exported = Effect.fnUntraced(function*<S>(schema: Schema.Codec<S, unknown>, state: S) {
+const exported = Effect.fnUntraced(function*<S>(schema: Schema.Codec<S, unknown>, state: S, withSecrets = true) {
   const content = StateContent.make(schema).write(state, latestEncodings.snapshot)
   const incoming = new Incoming(yield* Stream.toPull(content))
   yield* incoming.take(StateContent.markBytes)
-  const groups = yield* Stream.runCollect(Stream.chunks(StateLines.read(incoming, describe(schema))))
+  const groups = yield* Stream.runCollect(Stream.chunks(StateLines.read(incoming, describeState(schema), withSecrets)))
   const lines: ReadonlyArray<unknown> = groups.flat().map((line) => JSON.parse(line))
   return { lines, largest: Math.max(...groups.map(({ length }) => length)) }
 })
@@ -133,6 +133,24 @@ it.effect("values that the schema refuses, doesn't declare or doesn't type are e
       value: { cents: { _tag: "Some", value: 1.5 }, note: [["1", "1970-01-01T00:00:00.000Z"]], extra: "5" }
     }]
   ))
+
+const secret = Redacted.make("hunter2")
+
+it.effect.each<readonly [string, Schema.Codec<unknown, unknown>, unknown]>([
+  ["declared", Schema.Redacted(Schema.String), secret],
+  ["decoded from its value", Schema.Option(Schema.RedactedFromValue(Schema.String)), Option.some(secret)],
+  ["in a class", Schema.Class<object>("User")({ secret: Schema.Redacted(Schema.String) }) as never, { secret }],
+  ["untyped", Schema.Unknown, { deep: [secret] }],
+  ["untyped, with a label", Schema.Unknown, Redacted.make("hunter2", { label: "pin" })],
+  ["undeclared", Schema.Struct({ id: Schema.Int }), { id: 1, secret }],
+  ["in the place of a text", Schema.String, secret]
+])("a Redacted is exported only on request: %s", ([, schema, value]) =>
+  Effect.gen(function*() {
+    const State = Table.schema(Schema.Int, schema)
+    const state = Table.fromIterable([[1, value]])
+    assert.include(JSON.stringify(yield* exported(State, state)), "hunter2")
+    assert.strictEqual((yield* Effect.flip(exported(State, state, false)))._tag, "HasSecrets")
+  }))
 
 const numbers = Array.from({ length: 20_000 }, (_, i) => i)
 const long = "x".repeat(20)
