@@ -183,7 +183,7 @@ export const blocksIn = (page: string, project = root): ReadonlyArray<Block> => 
   const own = blocksOf(page, readFileSync(join(project, page), "utf8"))
   // Only a page's own blocks import the files of another page, which checks them itself.
   if (own.length === 0) return []
-  return [...earlierFilesOf(page, project).map((block) => ({ ...block, page })), ...own]
+  return [...earlierFilesOf(page, project).map((block) => Object.assign({}, block, { page })), ...own]
 }
 
 export const allBlocks = (): ReadonlyArray<Block> => pages().flatMap((page) => blocksIn(page))

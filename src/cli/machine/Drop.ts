@@ -32,24 +32,39 @@ const findObstacle = ({ level = 0, ownMachines = [] }: ServerStatus): string | u
       + "Finish the upgrade of Titan; titan status shows what it waits for"
 }
 
-/** Returns the members that have no snapshot from after the drop, once the time is up. */
-const awaitSnapshots = Effect.fnUntraced(function*(flags: Client.Flags, leader: ServerStatus, index: LogIndex) {
-  const untilMs = (yield* Clock.currentTimeMillis) + flags.timeoutMs
-  const statuses = Effect.flatMap(RaftClient, (client) => client.status)
-  for (let waiting = leader.members;; yield* Effect.sleep(pollMs)) {
-    const urls = waiting.flatMap(({ url }) => url ?? [])
-    const answers = yield* Effect.orElseSucceed(Client.atMembers(flags, urls, statuses), () => [])
-    const ready = new Set(
-      answers.flatMap((one) =>
-        one._tag === "Up" && one.status.clusterId === leader.clusterId && one.status.snapshotIndex >= index
-          ? [one.status.id]
-          : []
-      )
-    )
-    waiting = waiting.filter(({ id }) => !ready.has(id))
-    if (waiting.length === 0 || (yield* Clock.currentTimeMillis) >= untilMs) return waiting.map(({ id }) => id)
+/** A server that answers gets this long for its snapshot, which has all the other machines. */
+const snapshotMsMax = 300_000
+
+type Answer = Pick<ServerStatus, "id" | "snapshotIndex">
+
+/**
+ * Waits until each member has a snapshot at `index` or later, and returns those that lack one. It
+ * waits only `timeoutMs` if none of them answers.
+ */
+export const awaitSnapshots = Effect.fnUntraced(function*<R>(
+  members: ReadonlyArray<string>,
+  answers: Effect.Effect<ReadonlyArray<Answer>, never, R>,
+  index: LogIndex,
+  timeoutMs: number
+): Effect.fn.Return<ReadonlyArray<string>, never, R> {
+  const beganMs = yield* Clock.currentTimeMillis
+  for (let waiting = members;; yield* Effect.sleep(pollMs)) {
+    const all = yield* answers
+    waiting = waiting.filter((id) => !all.some((one) => one.id === id && one.snapshotIndex >= index))
+    const isWriting = all.some(({ id }) => waiting.includes(id))
+    const limitMs = Math.max(timeoutMs, isWriting ? snapshotMsMax : 0)
+    if (waiting.length === 0 || (yield* Clock.currentTimeMillis) - beganMs >= limitMs) return waiting
   }
 })
+
+const answersOf = (flags: Client.Flags, { clusterId, members }: ServerStatus) =>
+  Client.atMembers(flags, members.flatMap(({ url }) => url ?? []), Effect.flatMap(RaftClient, ({ status }) => status))
+    .pipe(
+      Effect.orElseSucceed(() => []),
+      Effect.map((all) =>
+        all.flatMap((one) => one._tag === "Up" && one.status.clusterId === clusterId ? [one.status] : [])
+      )
+    )
 
 const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string) {
   const leader = yield* ClusterChanges.leader(flags)
@@ -61,7 +76,8 @@ const drop = Effect.fnUntraced(function*(flags: Client.Flags, machine: string) {
     Effect.mapError((error) => error._tag === "Malformed" ? refused(error.message) : Client.toFailed(error))
   )
   const done = `dropped the machine ${machine} at revision ${revision}`
-  const waiting = yield* awaitSnapshots(flags, leader, revision)
+  const members = leader.members.map(({ id }) => id)
+  const waiting = yield* awaitSnapshots(members, answersOf(flags, leader), revision, flags.timeoutMs)
   if (waiting.length === 0) {
     return yield* Client.print(flags, { machine, revision }, `${done}\nNow deploy a release without it`)
   }

@@ -23,7 +23,7 @@ export const command = Command.make("export", {
     Flag.withMetavar("file"),
     Flag.optional,
     Flag.withDescription(
-      "The module that exports the machine with its handlers, and starts no server. Needed if the machine has changed between the archive's last snapshot and the moment"
+      "The module that exports the machine with its handlers, and starts no server. Needed if the machine has applied a command between the archive's last snapshot and the moment"
     )
   ),
   withSecrets: Flag.Boolean("with-secrets").pipe(

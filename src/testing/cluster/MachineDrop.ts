@@ -1,6 +1,7 @@
 /** Drops a machine from a test cluster, as `titan machine drop` does from a real one. */
 import * as Effect from "effect/Effect"
 import type { NodeId } from "../../domain/NodeId.ts"
+import type { ProposeError } from "../../services/client/ClientErrors.ts"
 import * as DropEntries from "../../services/machine/encoding/DropEntries.ts"
 import { Malformed } from "../../services/machine/encoding/Reply.ts"
 import { hostedBy } from "../../services/machine/interface/HostedMachines.ts"
@@ -15,8 +16,6 @@ interface Cluster {
   readonly machine: (id: NodeId) => StateMachine["Service"]
 }
 
-export type DropError = Effect.Error<ReturnType<Cluster["client"]["propose"]>> | Malformed
-
 const pollMs = 50
 
 /** A node that is cut off, or is no member, never applies the drop, so the wait has a limit. */
@@ -25,7 +24,7 @@ const pollsMax = 100
 export const dropMachine = Effect.fnUntraced(function*(
   { client, machine, node, running }: Cluster,
   name: string
-): Effect.fn.Return<void, DropError> {
+): Effect.fn.Return<void, Malformed | ProposeError> {
   if (running().some((id) => hostedBy(machine(id)).store === undefined)) {
     return yield* new Malformed({ reason: "Unreadable", message: `not applied: ${DropEntries.runsAlone}` })
   }

@@ -4,12 +4,16 @@
  * @module-tag slow
  */
 import { assert, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
+import * as TestClock from "effect/testing/TestClock"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { awaitSnapshots } from "../../../src/cli/machine/Drop.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as Server from "../../../src/server/Server.ts"
 import { single } from "../../server/singleServer.ts"
@@ -53,3 +57,11 @@ it.live("only an administrator drops a machine, with --yes or over HTTP", () =>
     assert.notInclude((yield* titan("machine list")).stdout, "till")
     assert.match(yield* remove("promos"), /^200/)
   }).pipe(Effect.scoped, Effect.provide(Logger.layer([]))))
+
+it.effect("a drop waits beyond its timeout for a server that writes a snapshot, but not for one that is down", () =>
+  Effect.gen(function*() {
+    const slow = Effect.map(Clock.currentTimeMillis, (nowMs) => [{ id: "n1", snapshotIndex: nowMs < 20_000 ? 1 : 9 }])
+    const waiting = yield* Effect.forkChild(awaitSnapshots(["n1", "n2"], slow, 9, 5000))
+    yield* TestClock.adjust("21 seconds")
+    assert.deepStrictEqual(yield* Fiber.join(waiting), ["n2"])
+  }))

@@ -114,7 +114,7 @@ const overdue = (trial: Trial, nowMs: number): Failed => {
     const problem = `${late} did not catch up ${within}`
     return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs, isOverdue: true }
   }
-  const problem = `${late} did not finish the conversion ${within}`
+  const problem = `${late} did not finish the conversion ${within}, so the next attempt gets twice as long`
   return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * patienceMs, patienceMs: 2 * patienceMs, isOverdue: true }
 }
 

@@ -32,7 +32,10 @@ it("repeats a failed conversion rarely, but at once after a restart", () => {
 
 it("gives a slow conversion twice the time at its next attempt", () => {
   const failed = onTurn(onAnswer(trying, "n1", 0, converted), { ...facts, nowMs: 10_000 })
-  assert.deepInclude(failed, { _tag: "Failed", problem: "n2 did not finish the conversion within 10 s" })
+  assert.deepInclude(failed, {
+    _tag: "Failed",
+    problem: "n2 did not finish the conversion within 10 s, so the next attempt gets twice as long"
+  })
   assert.deepInclude(onTurn(failed, { ...facts, nowMs: 40_000 }), { _tag: "Preparing", patienceMs: 20_000 })
 })
 
