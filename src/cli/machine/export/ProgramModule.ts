@@ -53,7 +53,7 @@ const replayWith = (path: string, name: string): Replay => {
   }
   const installed = propertiesOf(require("titan-raft/package.json")).version
   if (installed !== version) {
-    throw new Error(`it uses Titan ${installed}, and this command is ${version}. Run npx titan in its folder`)
+    throw new Error(`it uses Titan ${installed}, and this command is ${version}. Use the one in its node_modules/.bin`)
   }
   const history = dirname(require.resolve("titan-raft/MachineHistory"))
   const own: typeof PastState = require(join(history, "history/PastState.js"))
