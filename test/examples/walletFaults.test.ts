@@ -1,7 +1,7 @@
 /**
  * Follows transfers of `examples/wallet` from their callers to the webhook, on three processes.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, it } from "@effect/vitest"
 import * as Arr from "effect/Array"

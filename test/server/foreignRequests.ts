@@ -154,6 +154,7 @@ export const routes = (): Readonly<Record<string, Route>> => {
     "POST /v1/sql/{name}": ["write", "", { sql: "create table t (a)" }],
     "GET /v1/machines": ["any"],
     "GET /v1/machines/{name}": ["any"],
+    "DELETE /v1/machines/{name}": ["cluster"],
     "POST /v1/machines/{name}/{procedure}": ["any", "", {}],
     "GET /v1/members": ["any"],
     "POST /v1/members": ["cluster", "", { id: "n2", url: "http://127.0.0.1:1" }],
