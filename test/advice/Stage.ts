@@ -21,7 +21,8 @@ import { type Mention, root } from "./Suggestions.ts"
  * - "executed": to its end.
  * - "started": past all its checks. A server ends with `--print-config`, and a command that would
  *   go on until Ctrl-C is stopped when it connects.
- * - "parsed": through the parser, because it would start servers or measure the machine.
+ * - "parsed": through the parser, because it would start servers, measure the machine, or need the
+ *   backup and the program of a state machine.
  */
 export type Depth = "executed" | "started" | "parsed"
 
@@ -30,7 +31,7 @@ const isEndless = ({ name, words }: Mention): boolean =>
   || (name === "queue add" && words.includes("--wait")) || words.includes("--watch")
 
 export const depthOf = (mention: Mention): Depth =>
-  /^(?:dev|doctor)$/.test(mention.name)
+  /^(?:dev|doctor)$/.test(mention.name) || (mention.name === "machine export" && mention.words.includes("--from"))
     ? "parsed"
     : mention.name === "serve" || isEndless(mention)
     ? "started"
