@@ -48,7 +48,7 @@ export const run = Effect.fnUntraced(function*<E>(parts: Parts<E>): Effect.fn.Re
   const consumer = Consumer.ofBatches(name, options, (batch) => {
     const controller = new AbortController()
     const call = () => handler(batch as ReadonlyArray<DeliveredEvent<E>>, { signal: controller.signal })
-    // The fiber may have been woken from a transaction's callback, of which the handler is no part.
+    // A transaction's callback may have woken this fiber. The handler must not inherit its context.
     return untilSettled(() => NestedCalls.within([], () => handling.run(true, call)), controller, stopped)
   })
   const host: Consumer.Host = {

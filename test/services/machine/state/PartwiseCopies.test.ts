@@ -103,7 +103,7 @@ describe("a copy", () => {
       })
   )
 
-  it.effect("of generated states equals the restored state", () =>
+  it.effect("equals the restored state for generated states", () =>
     Effect.gen(function*() {
       const holds = Object.values(holders)
       for (let i = 0; i < 72; i++) {
@@ -149,7 +149,7 @@ describe("a copy", () => {
       }
     }))
 
-  it.effect("of odd values equals the restored state", () =>
+  it.effect("equals the restored state for unusual values", () =>
     Effect.gen(function*() {
       const cycle: Array<unknown> = []
       cycle.push({ cycle })
@@ -161,7 +161,7 @@ describe("a copy", () => {
       yield* assertAsRestored(Schema.HashSet(Schema.String), HashSet.fromIterable(colliding), "collisions")
     }))
 
-  it.effect("of a plain object, of hashed keys and of a missing collection equals the restored state", () =>
+  it.effect("equals the restored state for a plain object, hashed keys and a missing collection", () =>
     Effect.gen(function*() {
       const json = {
         a: [-0, undefined, { b: undefined }],
