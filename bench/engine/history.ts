@@ -20,7 +20,7 @@ interface Options {
 }
 
 const steps = 10
-const titles = ["transfers", "per second", "CPU, µs", "backlog", "heap, MB", "resident, MB"]
+const titles = ["transfers", "per second", "CPU, µs", "backlog", "copied/s", "heap, MB", "resident, MB"]
 const width = 14
 
 /** Includes the child processes, in which the servers run slow statements. */
@@ -40,11 +40,14 @@ const step = Effect.fnUntraced(function*({ askEach, pids }: Cluster, from: numbe
     })
   }
   const memories = yield* ask<Memory>({ work: "memory" })
+  // No transfers arrive after the last server has finished, so its tally shows the consumer alone.
+  const [last] = tallies.toSorted((a, b) => a.restMs - b.restMs)
   const figures = {
     transfers: to,
     perSecond: (to - from) / seconds,
     cpuMicros: 1000 * cpuMs / (to - from),
     backlog: Math.max(...tallies.map(({ backlog }) => backlog)),
+    copiedPerSecond: last === undefined || last.rest === 0 ? NaN : 1000 * last.rest / last.restMs,
     heapMegabytes: Math.max(...memories.map(({ heapBytes }) => heapBytes)) / 1e6,
     residentMegabytes: Math.max(...memories.map(({ residentBytes }) => residentBytes)) / 1e6
   }

@@ -25,6 +25,9 @@ export type Request =
 export interface Tally {
   /** The most events whose handling this server's log did not show yet. */
   readonly backlog: number
+  /** The events that still waited after this server's last transfer, and the time to copy them. */
+  readonly rest: number
+  readonly restMs: number
 }
 
 export interface Memory {
@@ -71,8 +74,10 @@ const transfer = Effect.fnUntraced(function*(from: number, to: number) {
       )
     )
   yield* forEveryThird(from, to, send)
+  const rest = yield* backlogNow
+  const beganMs = performance.now()
   yield* Effect.repeat(backlogNow, { until: (now) => now === 0, schedule: Schedule.spaced(20) })
-  return { backlog } satisfies Tally
+  return { backlog, rest, restMs: performance.now() - beganMs } satisfies Tally
 }, Effect.scoped)
 
 const answer = Effect.fnUntraced(function*(request: Request) {

@@ -101,20 +101,21 @@ export const handlers: Machine.Handlers<State, Commands, Queries, typeof Transfe
       const next = yield* debit(yield* find(state, account), cents)
       return { state: put(state, account, next), result: next.balance }
     }),
+  // This is the most frequent command, and `Result.gen` would make its handler much slower.
   Transfer: (state, { account, cents, to }, { timeMs }) =>
-    Result.gen(function*() {
+    Result.flatMap(Result.flatMap(find(state, account), (old) => debit(old, cents)), (sender) => {
       const row = { id: state.transfers + 1, from: account, to, cents, atMs: timeMs }
-      const sender = yield* debit(yield* find(state, account), cents)
       const debited = put(state, account, { ...sender, latest: row.id })
-      const receiver = yield* credit(yield* find(debited, to), cents)
-      const credited = put(debited, to, { ...receiver, latest: row.id })
-      const recent = Table.set(state.recent, row.id, { row, previousFrom: sender.latest, previousTo: receiver.latest })
-      return {
-        // Each transfer removes more rows than it adds, so the removal keeps up with any load.
-        state: trim({ ...credited, transfers: row.id, recent }, 2),
-        result: { id: row.id, balance: (to === account ? receiver : sender).balance },
-        events: [Transferred.make(row)]
-      }
+      return Result.map(Result.flatMap(find(debited, to), (old) => credit(old, cents)), (receiver) => {
+        const credited = put(debited, to, { ...receiver, latest: row.id })
+        const linked = { row, previousFrom: sender.latest, previousTo: receiver.latest }
+        return {
+          // Each transfer removes more rows than it adds, so the removal keeps up with any load.
+          state: trim({ ...credited, transfers: row.id, recent: Table.set(state.recent, row.id, linked) }, 2),
+          result: { id: row.id, balance: (to === account ? receiver : sender).balance },
+          events: [{ _tag: "Transferred" as const, ...row }]
+        }
+      })
     }),
   Freeze: (state, { account, isFrozen }) =>
     Result.map(find(state, account), (old) => ({ state: put(state, account, { ...old, isFrozen }) })),

@@ -63,9 +63,11 @@ interface Member {
 
 const memberOf = (schema: Schema.Constraint, seed: number): Member => {
   const layout = describe(schema)
+  const has = (type: string): boolean => layout.nodes.some((node) => node._tag === "Leaf" && node.type === type)
   return {
     layout: hashOf(seed, new TextEncoder().encode(JSON.stringify(layout))),
-    isSorted: hasOptionalParts(schema) || layout.nodes.some((node) => node._tag === "Leaf" && node.type === "JSON")
+    // A field of `Schema.optionalKey` can't be `undefined`, so it has only one form.
+    isSorted: has("JSON") || (has("nothing") && hasOptionalParts(schema))
   }
 }
 
