@@ -13,6 +13,7 @@
 import * as Result from "effect/Result"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import { areSame } from "../../../support/Bytes.ts"
+import * as FixedWidths from "../encoding/FixedWidths.ts"
 import { between, type Changes, covers } from "../encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { UnknownParts } from "../encoding/UnknownParts.ts"
@@ -29,8 +30,12 @@ import * as UndefinedFields from "./UndefinedFields.ts"
  * of `own`, such as a maximum length. A server with a stricter check then notices the difference,
  * and tests each command before it applies it (`CommandGuard.ts`).
  */
-export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout =>
-  covers(agreed, own) ? own : { nodes: agreed.nodes, checks: own.checks }
+export const declarable = (own: SchemaLayout, agreed: SchemaLayout = own): SchemaLayout => {
+  if (covers(agreed, own)) return own
+  // The checks of `own` must not cast doubt on the widths of `agreed`.
+  const hasWidths = agreed.hasWidths ?? (FixedWidths.hasRange(own) && !FixedWidths.areInDoubt(agreed))
+  return { nodes: agreed.nodes, checks: own.checks, ...(hasWidths && { hasWidths }) }
+}
 
 export interface Member {
   readonly id: NodeId

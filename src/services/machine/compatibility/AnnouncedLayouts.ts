@@ -11,8 +11,10 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
 import * as Version from "effect/Version"
 import * as CheckPlaces from "../encoding/CheckPlaces.ts"
+import * as FixedWidths from "../encoding/FixedWidths.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { KeyRecord } from "../encoding/KeyEntries.ts"
 import { SchemaLayout } from "../encoding/SchemaLayout.ts"
@@ -20,6 +22,7 @@ import { hostedBy } from "../interface/HostedMachines.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
 import { announcedName } from "../interface/UpgradeTargets.ts"
+import type { VersionSchema } from "../interface/VersionSchemas.ts"
 
 export type Announcement = Readonly<Record<string, number>>
 
@@ -38,10 +41,14 @@ const inflatedBytesMax = 4 << 20
 
 const json = jsonBytes(SchemaLayout)
 
+const Places = Schema.Record(Schema.String, Schema.Array(Schema.String))
+
 const Checks = Schema.Struct({
   /** The version of Effect, which names and defines the checks. */
   effect: Schema.String,
-  places: Schema.Record(Schema.String, Schema.Array(Schema.String))
+  places: Places,
+  /** The fixed widths in results and events. Titan 0.7.0 doesn't announce them. */
+  widths: Schema.optionalKey(Places)
 })
 
 const checksJson = jsonBytes(Checks)
@@ -77,9 +84,20 @@ export const placesIn = (
 ): CheckPlaces.CheckPlaces =>
   CheckPlaces.of({ command: command.ast, result: result.ast, ...(event && { event: event.ast }) })
 
-export const placesOf = ({ machine }: Hosted, version: number): CheckPlaces.CheckPlaces | undefined => {
-  const { schemas } = machine.nodeHooks?.versionSchemas?.all.find((one) => one.version === version) ?? {}
+const schemasOf = ({ machine }: Hosted, version: number): VersionSchema["schemas"] | undefined =>
+  machine.nodeHooks?.versionSchemas?.all.find((one) => one.version === version)?.schemas
+
+export const placesOf = (hosted: Hosted, version: number): CheckPlaces.CheckPlaces | undefined => {
+  const schemas = schemasOf(hosted, version)
   return schemas && placesIn(schemas)
+}
+
+/** Lists the fixed widths in results and events. The layout has those of commands. */
+export const widthsOf = (hosted: Hosted, version: number): CheckPlaces.CheckPlaces => {
+  const { event = Schema.Never, result = Schema.Never } = schemasOf(hosted, version) ?? {}
+  const roots = { result: SchemaAST.toEncoded(result.ast), event: SchemaAST.toEncoded(event.ast) }
+  const places = CheckPlaces.of(roots, (ast) => [FixedWidths.of(ast) ?? []].flat())
+  return Object.fromEntries(Object.entries(places).filter(([, widths]) => widths.length > 0))
 }
 
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
@@ -101,7 +119,8 @@ export const keysName = (name: string, { marks, version }: KeyRecord): string =>
 
 const namesOfChecks = (hosted: Hosted): ReadonlyArray<string> =>
   (hosted.machine.nodeHooks?.versionSchemas?.all ?? []).map(({ version }) => {
-    const checks = { effect: Version.getCurrentVersion(), places: placesOf(hosted, version) ?? {} }
+    const places = placesOf(hosted, version) ?? {}
+    const checks = { effect: Version.getCurrentVersion(), places, widths: widthsOf(hosted, version) }
     return checksPrefixOf(hosted.name, version) + pack(checksJson.encode(checks))
   })
 

@@ -111,6 +111,14 @@ const changedList = (theirs: SchemaLayout, own: SchemaLayout): string | undefine
     : `a field of its commands has ${inWords([...new Set(gone)])} there, and ${inWords([...new Set(added)])} here`
 }
 
+const widthInWords = (widths: Checks = []): string => widths.join(" or ") || "no fixed width"
+
+/** Describes the first of the `shared` places that has another fixed width in each program. */
+const changedWidth = (theirs: CheckPlaces, own: CheckPlaces, shared: ReadonlyArray<string>): string | undefined => {
+  const path = shared.find((one) => widthInWords(theirs[one]) !== widthInWords(own[one]))
+  return path && `${path} has ${widthInWords(theirs[path])} there, and ${widthInWords(own[path])} here`
+}
+
 const misreading = (theirs: SchemaLayout, own: SchemaLayout): string | undefined =>
   between(theirs, own, "command").misread ?? between(own, theirs, "command").misread
 
@@ -140,6 +148,9 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
   if (misread !== undefined) return { _tag: "Changed", change: misread, isCertain: true }
   const checks = AnnouncedLayouts.findChecks(announcement, name, version)
   const places = AnnouncedLayouts.placesOf(hosted, version)
+  const shared = Object.keys(places ?? {}).filter((path) => checks?.places[path] !== undefined)
+  const width = checks?.widths && changedWidth(checks.widths, AnnouncedLayouts.widthsOf(hosted, version), shared)
+  if (width !== undefined) return { _tag: "Changed", change: width, isCertain: true }
   const isCertain = checks === undefined || checks.effect === Version.getCurrentVersion()
   const furtherLevels = (machine.levels?.supported ?? 0) - levels
   if (furtherLevels !== 0) {

@@ -1,7 +1,6 @@
 /** Carries a stored event or command over to this program's schema, unless that would lose data. */
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import type { SchemaLayout } from "../encoding/SchemaLayout.ts"
-import { isSame } from "../encoding/SchemaNotes.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import * as UndefinedFields from "./UndefinedFields.ts"
 
@@ -16,8 +15,9 @@ export const rewriter = <A>(
   { decode, encode }: Codec<A>,
   what: string
 ): (bytes: Uint8Array) => Uint8Array => {
-  if (isSame(stored, present)) return (bytes) => new Uint8Array(bytes)
+  if (SchemaChanges.isUnchanged(stored, present)) return (bytes) => new Uint8Array(bytes)
   const { lost, misread } = SchemaChanges.between(stored, present, "value")
+  const width = SchemaChanges.unrecordedWidth(stored, present)
   const losesNothing = UndefinedFields.losesNothing(stored, present)
   return (bytes) => {
     if (misread !== undefined) throw new Error(`${what} would be misread: ${misread}`)
@@ -29,6 +29,9 @@ export const rewriter = <A>(
     }
     if (lost !== undefined && again.length < bytes.length && !losesNothing(bytes)) {
       throw new Error(`${what} would be read only in part: ${lost}`)
+    }
+    if (width !== undefined && lost === undefined && again.length < bytes.length) {
+      throw new Error(`${what} would be misread: ${width}`)
     }
     return again
   }

@@ -6,6 +6,7 @@
  */
 import * as Equal from "effect/Equal"
 import * as Schema from "effect/Schema"
+import { withWidth } from "../encoding/LayoutSchema.ts"
 import * as Reply from "../encoding/Reply.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, type Node, type SchemaLayout } from "../encoding/SchemaLayout.ts"
@@ -36,7 +37,7 @@ const literalOf = (type: string, value: string): Rebuilt => {
 const schemaOf = (node: Node, at: (index: number) => Rebuilt): Rebuilt => {
   switch (node._tag) {
     case "Leaf":
-      return leaves[node.type] ?? unsupported()
+      return node.width === undefined ? leaves[node.type] ?? unsupported() : withWidth(node.width)
     case "Literals": {
       const literals = node.values.map((value) => literalOf(node.type, value))
       return literals.length > 1 ? Schema.Union(literals) : literals[0] ?? unsupported()

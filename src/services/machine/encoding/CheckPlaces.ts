@@ -93,15 +93,16 @@ const expand = ({ outer, path, schemas }: Place): readonly [ReadonlyArray<Schema
 
 /**
  * Returns the checks at each place. It leaves out places with literals, because the leader already
- * refuses a literal that some member doesn't know (`Agreement.ts`).
+ * refuses a literal that some member doesn't know (`Agreement.ts`). With `list`, it returns other
+ * facts than checks.
  */
-export const of = (roots: Readonly<Record<string, SchemaAST.AST>>): CheckPlaces => {
+export const of = (roots: Readonly<Record<string, SchemaAST.AST>>, list = listChecks): CheckPlaces => {
   const found: Record<string, ReadonlyArray<string>> = {}
   const places = Object.entries(roots).map(([path, ast]): Place => ({ path, schemas: [ast], outer: new Set() }))
   for (const place of places) {
     const [schemas, inner] = expand(place)
     if (!schemas.some(isLiteral) && !schemas.some(isMixed)) {
-      found[place.path] = [...new Set(schemas.flatMap(listChecks))].toSorted()
+      found[place.path] = [...new Set(schemas.flatMap(list))].toSorted()
     }
     places.push(...inner.slice(0, placesMax - places.length))
   }

@@ -5,6 +5,7 @@
  */
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
+import type { Width } from "./FixedWidths.ts"
 import type { Node, SchemaLayout } from "./SchemaLayout.ts"
 
 type Any = Schema.Codec<unknown, unknown>
@@ -27,6 +28,14 @@ const leafOf = (type: string): Any | undefined =>
     ["BigDecimal", Schema.BigDecimal],
     ["Uint8Array", Schema.Uint8Array]
   ]).get(type)
+
+export const withWidth = (width: Width): Any =>
+  ({
+    int32: SchemaBinary.int32,
+    uint32: SchemaBinary.uint32,
+    int64: SchemaBinary.int64,
+    uint64: SchemaBinary.uint64
+  })[width]
 
 const genericOf = (type: string, parameters: ReadonlyArray<Any>): Any | undefined => {
   const [first = Schema.Never, second = Schema.Never, third = Schema.Never] = parameters
@@ -57,7 +66,7 @@ const structOf = ({ fields, rest }: Extract<Node, { readonly _tag: "Struct" }>, 
 const build = (node: Node | undefined, at: (place: number) => Any): Any | undefined => {
   switch (node?._tag) {
     case "Leaf":
-      return leafOf(node.type)
+      return node.width === undefined ? leafOf(node.type) : withWidth(node.width)
     case "Literals": {
       const literals = node.values.map((text) => Schema.Literal(literalOf(node.type, text)))
       // Only a single literal counts as the tag of a union's member.

@@ -2,7 +2,16 @@
  * Compares two versions of a schema to find out whether the new one (the *reader*) can read bytes
  * that the old one (the *writer*) wrote.
  */
-import { behindWrapper, describeType, type Node, orderedMapOf, type SchemaLayout } from "./SchemaLayout.ts"
+import * as FixedWidths from "./FixedWidths.ts"
+import {
+  behindWrapper,
+  describeType,
+  type Node,
+  orderedMapOf,
+  type SchemaLayout,
+  withoutWidths
+} from "./SchemaLayout.ts"
+import { isSame } from "./SchemaNotes.ts"
 
 /** The first change of each kind, as text for an error message. */
 export interface Changes {
@@ -20,6 +29,8 @@ type Sequence = Extract<Node, { readonly _tag: "Array" }>
 
 const isScalar = (node: Node): node is Extract<Node, { readonly _tag: "Leaf" | "Literals" }> =>
   node._tag === "Leaf" || node._tag === "Literals"
+
+const widthOf = (node: Node): FixedWidths.Width | undefined => node._tag === "Leaf" ? node.width : undefined
 
 /**
  * Returns advice if a union member only seems to be gone. A field with a single literal, such as
@@ -75,12 +86,19 @@ class Comparison {
     this.misread ??= `${path} was of type ${describeType(written)} and is of type ${describeType(read)}`
   }
 
+  #haveSameWidth(written: Node, read: Node): boolean {
+    const before = widthOf(written)
+    const after = widthOf(read)
+    if (before === undefined) return after === undefined || FixedWidths.mayHide(this.#from, after, this.#to)
+    return after === undefined ? FixedWidths.mayHide(this.#to, before, this.#from) : before === after
+  }
+
   #scalars(written: Node, read: Node, path: string, isField: boolean): void {
     const before = describeType(written)
     const after = describeType(read)
     const areNumbers = [before, after].every((type) => type === "number" || type === "whole number")
-    if (before !== after && !(areNumbers && isField)) {
-      this.misread ??= `${path} was of type ${before} and is of type ${after}`
+    if (!this.#haveSameWidth(written, read) || (before !== after && !(areNumbers && isField))) {
+      this.misread ??= `${path} was of type ${widthOf(written) ?? before} and is of type ${widthOf(read) ?? after}`
     } else if (after === "whole number" && before !== after) {
       this.refused ??= `${path} now accepts only whole numbers`
     }
@@ -178,6 +196,20 @@ export const between = (from: SchemaLayout, to: SchemaLayout, name: string, root
   const { lost, misread, refused } = comparison
   return { lost, misread, refused }
 }
+
+/** True if `stored` describes the same schema as `present`, although it may lack the widths. */
+export const isUnchanged = (stored: SchemaLayout, present: SchemaLayout): boolean =>
+  isSame(stored, present) || (stored.hasWidths !== true && isSame(stored, withoutWidths(present)))
+
+/**
+ * Returns a reason to refuse a stored value if it gets shorter when it is read and written again.
+ * That happens after a number has lost its fixed width, which `between` can't see if the stored
+ * layout records no widths.
+ */
+export const unrecordedWidth = (stored: SchemaLayout, present: SchemaLayout): string | undefined =>
+  FixedWidths.areInDoubt(stored) && !isUnchanged(stored, present)
+    ? "a number seems to have changed its fixed width, such as SchemaBinary.int32"
+    : undefined
 
 /**
  * Describes a change that makes the reader misread values, or a field outside of any union that the

@@ -14,7 +14,7 @@
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import * as Reply from "../encoding/Reply.ts"
-import { allParts, describe, findFieldId, hasTransformation } from "../encoding/SchemaLayout.ts"
+import { allParts, describeForHash, findFieldId, hasTransformation } from "../encoding/SchemaLayout.ts"
 import {
   absent,
   attempt,
@@ -48,7 +48,7 @@ const outlineOf = (ast: SchemaAST.AST): string => {
  * borrows the hash function of field ids, because that never changes.
  */
 const fingerprintOf = (ast: SchemaAST.AST): number => {
-  const encoded = JSON.stringify(describe(Schema.make(ast)))
+  const encoded = JSON.stringify(describeForHash(Schema.make(ast)))
   // Include the decoded side of a transformation. An unfit part is stored in that form, which can
   // change while the encoded side stays the same.
   const decoded = hasTransformation(ast) ? allParts(ast).map(outlineOf).join(";") : ""

@@ -11,7 +11,7 @@
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import { allParts, describe, listTags, partsOf } from "../encoding/SchemaLayout.ts"
+import { allParts, describeForHash, listTags, partsOf } from "../encoding/SchemaLayout.ts"
 import { isClass, isContainer, typeOf } from "./DeclaredTypes.ts"
 import { isOwnKey } from "./OwnTrees.ts"
 
@@ -32,8 +32,8 @@ const shortHash = (text: string): string =>
 /** Returns a form that changes with any edit of the schema, on either side of a transformation. */
 const wholeForm = (ast: SchemaAST.AST): string =>
   JSON.stringify([
-    describe(Schema.make(ast)),
-    describe(Schema.make(SchemaAST.toType(ast))),
+    describeForHash(Schema.make(ast)),
+    describeForHash(Schema.make(SchemaAST.toType(ast))),
     allParts(ast).map((part) => [typeOf(part), part.context?.constructorDefault !== undefined])
   ])
 

@@ -5,7 +5,7 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { describe, hasOptionalParts } from "../encoding/SchemaLayout.ts"
+import { describeForHash, hasOptionalParts } from "../encoding/SchemaLayout.ts"
 import { unordered } from "../encoding/StateEncoding.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import type { OutcomeSums } from "../guards/OutcomeSums.ts"
@@ -62,7 +62,7 @@ interface Member {
 }
 
 const memberOf = (schema: Schema.Constraint, seed: number): Member => {
-  const layout = describe(schema)
+  const layout = describeForHash(schema)
   const has = (type: string): boolean => layout.nodes.some((node) => node._tag === "Leaf" && node.type === type)
   return {
     layout: hashOf(seed, new TextEncoder().encode(JSON.stringify(layout))),

@@ -9,7 +9,7 @@ import type { Limit } from "../../status/Limit.ts"
 import { rewriter } from "../compatibility/StoredValues.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import { inGroups, type Part } from "../encoding/ReducerContent.ts"
-import { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { SchemaLayout, withoutWidths } from "../encoding/SchemaLayout.ts"
 import type { Applied, TimerChanges } from "../encoding/TypedForms.ts"
 import { type Codec, codec, textProblem } from "../encoding/ValueCodec.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "../Limits.ts"
@@ -219,14 +219,23 @@ export class Timers<C> implements Part {
     }
   }
 
-  /**
-   * Returns the timers for a snapshot. To hash them instead, pass an `encode` that gives equal
-   * commands equal bytes; each command is then encoded again with it.
-   */
-  capture(encode?: (command: C) => Uint8Array): Iterable<Uint8Array> {
+  #encoded(command: SchemaLayout, timers: Iterable<Timer>): Iterable<Uint8Array> {
     const { timeMs } = this
-    const timers = encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()
-    return timeMs === undefined ? [] : encoded({ timeMs, command: this.#layout }, timers)
+    return timeMs === undefined ? [] : encoded({ timeMs, command }, timers)
+  }
+
+  capture(): Iterable<Uint8Array> {
+    return this.#encoded(this.#layout, this.all())
+  }
+
+  /**
+   * Returns the timers as a part of a hash. If `encode` is given, each command is encoded again
+   * with it, so that equal commands get equal bytes.
+   */
+  hashed(encode?: (command: C) => Uint8Array): Pick<Part, "name" | "capture"> {
+    const timers = (): Iterable<Timer> =>
+      encode ? recoded(this.all(), (bytes) => encode(this.#codec.decode(bytes))) : this.all()
+    return { name: this.name, capture: () => this.#encoded(withoutWidths(this.#layout), timers()) }
   }
 
   *restore([first, ...pieces]: ReadonlyArray<Uint8Array>): Steps<void> {
