@@ -297,8 +297,8 @@ export interface StateOptions extends Pick<Options, "alone"> {
  *
  * **Details**
  *
- * Fails with `NotKept` if the archive doesn't cover the moment, and with `Differs` if the log shows
- * that the servers had other handlers.
+ * Fails with `Differs` if the archive shows that the servers had other handlers. Fails with
+ * `NotKept` if it doesn't cover the moment, or has no checksum or snapshot that confirms the state.
  *
  * **Example** (A balance at the end of 3 March)
  *

@@ -46,6 +46,10 @@ it.live("stateAt gives a plain machine's earlier state, and refuses what the ser
       assert.deepStrictEqual(await stateAt("till", till, { archive, at: before }), { total: 0 })
       assert.deepStrictEqual(await stateAt("till", till, { archive, at }), { total: 5 })
 
+      // The leader logs the state's checksum again after a command that has changed nothing.
+      await titan.machine("till", till).propose(0)
+      assert.deepStrictEqual(await stateAt("till", till, { archive, at: await archivedNow() }), { total: 5 })
+
       const next = { version: 2, initial: { sum: 0 }, apply: (state: { sum: number }) => state.sum }
       const both = upgrade(till, next, { state: ({ total }) => ({ sum: total }) })
       assert.deepStrictEqual(await stateAt("till", both, { archive, at }), { sum: 5 })

@@ -41,6 +41,7 @@ const record = (alone: boolean) =>
       yield* restartWith("n1", alone ? { stateMachine: Second } : { machines: { bank: Second } })
       yield* TestClock.adjust("10 seconds")
       yield* book(8)
+      yield* uploadBase("n1")
       const steps = yield* all(replay(Second, { archive, alone }))
       const timeOf = (i: number): number => steps[i]?.timeMs ?? assert.fail(`step ${i} has no time`)
       return { archive, calls, steps, timeOf }
@@ -141,7 +142,7 @@ it.effect("the state at a moment needs nothing before the nearest snapshot, unle
     const asked = stateAt(Second, { archive: watched, at: new Date(timeOf(2)) })
     assert.strictEqual((yield* asked).total, 7)
     const [base = "", ...others] = new Set(read.filter((name) => name.includes("/base/")))
-    assert.isEmpty(others)
+    assert.isEmpty(others.filter((name) => name < base))
     assert.isAtLeast(Number(/base\/(\d+)/.exec(base)?.[1]), steps[1]?.index ?? Infinity)
     flip(copy.objects.get(base), -20)
     assert.strictEqual((yield* asked).total, 7)
@@ -165,9 +166,10 @@ it.effect.each([false, true])(
   (alone) =>
     inCluster(
       { skipIdleTime: false, ...(alone ? { stateMachine: First } : { machines: { bank: First } }) },
-      Effect.fnUntraced(function*({ archive, cluster }) {
+      Effect.fnUntraced(function*({ archive, cluster, uploadBase }) {
         const bank = yield* clientOf(Bank, cluster.client, alone)
         yield* Effect.andThen(bank.Add({ id: "overdraft", cents: -5 }), pause)
+        yield* whileTimePasses(uploadBase("n1"))
         const options = { archive, alone, at: (yield* all(replay(First, { archive, alone })))[0]?.index ?? 0 }
         assert.strictEqual((yield* stateAt(First, options)).total, -5)
         yield* assertRefused(stateAt(Changed, options), "Differs", /other results/)
@@ -186,10 +188,11 @@ describe("the state at a moment is refused", () => {
   const TallyLive = implement({ Add, Sum })
   const recording = Effect.runSync(Effect.cached(inCluster(
     { machines: { tally: TallyLive } },
-    Effect.fnUntraced(function*({ archive, cluster }) {
+    Effect.fnUntraced(function*({ archive, cluster, uploadBase }) {
       const tally = yield* clientOf(Tally, cluster.client)
       for (let i = 0; i < 2; i++) yield* Effect.andThen(tally.Add(), pause)
-      return { archive, at: (yield* all(replay(TallyLive, { archive }))).at(-1)?.index ?? 0 }
+      yield* Effect.andThen(tally.Add(), uploadBase("n1"))
+      return { archive, at: (yield* all(replay(TallyLive, { archive })))[1]?.index ?? 0 }
     })
   )))
 
@@ -216,11 +219,47 @@ describe("the state at a moment is refused", () => {
     })
     return inCluster(
       { skipIdleTime: false, machines: { tally } },
-      Effect.fnUntraced(function*({ archive, cluster }) {
+      Effect.fnUntraced(function*({ archive, cluster, uploadBase }) {
         const client = yield* clientOf(Wider, cluster.client)
-        yield* Effect.all([client.Add(), pause, client.Clear(), pause])
+        yield* Effect.all([client.Add(), whileTimePasses(uploadBase("n1")), client.Clear(), pause])
         const at = (yield* all(replay(tally, { archive })))[0]?.index ?? 0
         assert.strictEqual(yield* stateAt(TallyLive, { archive, at }), 1)
+      })
+    )
+  })
+
+  /** The handler's text and result are the same for each step, so only a state reveals an edit. */
+  const stepping = (step: number) =>
+    implement({ Add: (sum: number) => Result.succeed({ state: sum + step, result: 1 }), Sum })
+
+  it.effect("until a snapshot confirms the last commands, which a stopping cluster uploads", () =>
+    inCluster(
+      { machines: { tally: stepping(1) } },
+      Effect.fnUntraced(function*({ archive, cluster, stop }) {
+        const tally = yield* clientOf(Tally, cluster.client)
+        yield* Effect.all([tally.Add(), pause, tally.Add(), pause])
+        const at = (yield* all(replay(stepping(1), { archive })))[1]?.index ?? 0
+        const { message } = yield* Effect.flip(stateAt(stepping(2), { archive, at }))
+        const confirmed = Number(/titan snapshot upload.*revision (\d+), which is confirmed/.exec(message)?.[1])
+        assert.strictEqual(yield* stateAt(stepping(2), { archive, at: confirmed }), 0)
+        yield* Effect.andThen(tally.Add(), stop("n1"))
+        assert.strictEqual(yield* stateAt(stepping(1), { archive, at }), 2)
+        yield* assertRefused(stateAt(stepping(2), { archive, at }), "Differs", /another state/)
+      })
+    ))
+
+  it.effect("if the snapshot after a switch contradicts the last commands before it", () => {
+    const amended = (step: number) => Machine.amend(stepping(step), {})
+    return inCluster(
+      { machines: { tally: stepping(1) } },
+      Effect.fnUntraced(function*({ archive, cluster, kill, restartWith }) {
+        const tally = yield* clientOf(Tally, cluster.client)
+        yield* Effect.all([tally.Add(), pause, tally.Add(), pause])
+        yield* Effect.all([kill("n1"), restartWith("n1", { machines: { tally: amended(1) } }), pause, pause])
+        const options = { archive, at: (yield* all(replay(amended(1), { archive })))[1]?.index ?? 0 }
+        assert.strictEqual(yield* stateAt(amended(1), options), 2)
+        yield* assertRefused(stateAt(amended(2), options), "Differs", /another state/)
+        yield* assertRefused(stateAt(stepping(2), options), "NotKept", /use the program that has those too/)
       })
     )
   })

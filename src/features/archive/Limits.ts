@@ -114,3 +114,6 @@ export const searchedLogsMax = 20_000
  * has refused a deletion.
  */
 export const deletePauses = { firstMs: 60_000, longestMs: expireEveryMs }
+
+/** A stopping cluster uploads a last base only up to about this size. */
+export const lastBaseBytesMax = 16 << 20

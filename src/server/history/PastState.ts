@@ -2,10 +2,11 @@
  * Computes the state that a machine had at one moment: restores a snapshot, and applies the entries
  * up to that moment. Unlike a replay, it keeps no steps.
  *
- * No snapshot follows the moment to compare the state with. So the program is checked as at the
- * start of a restored server (`EditedHandlers.ts`): by the marks of the handlers, and by the
- * checksums of results, events and states that the leader has logged. The checksums for the last
- * commands come after the moment, so a second run goes on until it has met them.
+ * The program must compute what the servers did. It is checked by the marks of the handlers, and by
+ * the checksums of results, events and states that the leader has logged. The checksums for the
+ * last commands come after the moment, so a second run goes on until it has met them. If the log
+ * has no checksum of the state, a third run goes on to the archive's next snapshot. A state that
+ * neither confirms is refused, because an edited helper function could have changed it.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -21,21 +22,23 @@ import type { SchemaLayout } from "../../services/machine/encoding/SchemaLayout.
 import * as VersionEntries from "../../services/machine/encoding/VersionEntries.ts"
 import type { HandlerRecord } from "../../services/machine/guards/HandlerRecord.ts"
 import { commandIn } from "../../services/machine/interface/EntryCommand.ts"
+import type { StateHashing } from "../../services/machine/interface/StateHashing.ts"
 import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { type Chain, chainOf } from "../../services/machine/typed/Definition.ts"
 import { type PlainMachine, reducerOf } from "../../services/named-machines/PlainMachine.ts"
-import * as EditedHandlers from "../../services/node/recovery/EditedHandlers.ts"
+import * as Checksums from "../../services/node/checksums/Checksums.ts"
 import * as Replay from "../../services/node/recovery/Replay.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { firstLevel } from "../../support/Features.ts"
 import { messageOf } from "../../support/Properties.ts"
 import { explained, isOtherProgram, isRefusal } from "./Failures.ts"
-import { HistoryError, unreadable } from "./HistoryError.ts"
+import { HistoryError, notKept, unreadable } from "./HistoryError.ts"
 import * as Moments from "./Moments.ts"
 import type { Recorder } from "./Recorder.ts"
 import * as Replayer from "./Replayer.ts"
 import * as Sources from "./Sources.ts"
 import { Steps } from "./Steps.ts"
+import { statesOf } from "./Verifier.ts"
 
 export interface Target {
   readonly name: string
@@ -54,7 +57,7 @@ export const ofPlain = (name: string, machine: PlainMachine): Target => ({
 
 type Source = Pick<Sources.Source, "base" | "content" | "entries">
 
-type Extended = Pick<ArchiveReader.Opened, "extended">
+type Extended = Pick<ArchiveReader.Opened, "extended" | "nextSnapshot">
 
 const differs = (problem: string): HistoryError =>
   new HistoryError({
@@ -81,7 +84,7 @@ const findEdit = (handlers: HandlerRecord): HistoryError | undefined => {
 
 /**
  * Makes the replay die when it runs a handler that may not do what the servers did. Returns a
- * function that gives the index of the latest entry that has run a handler, or 0.
+ * function that gives the index of the latest entry that has run a handler or a conversion, or 0.
  */
 const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): () => LogIndex => {
   const { handlers } = recorder.running
@@ -89,7 +92,8 @@ const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): () => Log
   let lastRun = 0
   recorder.observe = ({ command, index }, runs) => {
     if (HandlerEntries.isMarked(command)) isChecked = false
-    if (runs.length > 0) lastRun = index
+    const isConversion = VersionEntries.isMarked(command) && !VersionEntries.decode(command)?.beginning
+    if (runs.length > 0 || isConversion) lastRun = index
     if (runs.length === 0 || isChecked) return
     if ((state.level?.level ?? 0) < levelMin) {
       throw unreadable(`entry ${index} ran below feature level ${levelMin}. Restore a server from the archive instead`)
@@ -108,23 +112,52 @@ const ownEntries = (name: string, entries: ReadonlyArray<Entry>): ReadonlyArray<
     return bytes === undefined ? [] : { ...entry, payload: { _tag: "Command", bytes } }
   })
 
-/** Returns the machine after the last entry of the source. `when` names that moment in errors. */
+/** Returns the last checksum of the state that the leader has logged in these entries. */
+const findLastState = ({ isAlone, name }: Target, entries: Source["entries"]) =>
+  Stream.runFold(entries, (): HandlerEntries.State | undefined => undefined, (found, some) => {
+    const checks = (isAlone ? some : ownEntries(name, some)).map(commandIn).map((own) =>
+      own && HandlerEntries.decode(own)
+    )
+    return checks.findLast((check) => check?._tag === "State") ?? found
+  })
+
+/**
+ * Returns true if the replay has the servers' state after the entry `index`, and fails if it has
+ * another. Returns false if the checksums may differ for the same state, as with another schema.
+ */
+const agrees = Effect.fnUntraced(
+  function*(hashing: StateHashing, told: Omit<HandlerEntries.State, "_tag">) {
+    const [found] = yield* statesOf(hashing)
+    if (found?.layout !== told.layout) return false
+    if (found.value === told.value) return true
+    if (told.engine !== Checksums.engine() || hashing.replay?.()?.instability !== undefined) return false
+    return yield* differsAt("another state", told.index)
+  }
+)
+
+const restored = (target: Target, content: Sources.Content) =>
+  Replayer.restored({ ...target, steps: new Steps(target.chain), from: Infinity, upgrade: false }, content)
+
+const asFailure = (defect: unknown) => isRefusal(defect) ? Effect.fail(defect) : Effect.die(defect)
+
+/**
+ * Returns the machine after the last entry of the source. `when` names that moment in errors.
+ * `onAgreed` gets the index of a logged state that the replay has had too.
+ */
 const replayed = Effect.fnUntraced(
-  function*(target: Target, { base, content, entries }: Source, when: string) {
-    const { chain, isAlone, name } = target
-    const options = { ...target, steps: new Steps(chain), from: Infinity, upgrade: false }
-    const { level, machine, names, recorder, running, sessions } = yield* Replayer.restored(options, content)
+  function*(target: Target, { base, content, entries }: Source, when: string, onAgreed: (index: LogIndex) => void) {
+    const { name } = target
+    const { hashing, level, machine, names, recorder, running, sessions } = yield* restored(target, content)
     const state: Replay.State = { sessions, level, index: base }
     const lastRun = guard(recorder, state, target.levelMin)
-    const own = isAlone ? entries : Stream.map(entries, (some) => ownEntries(name, some))
-    const [check] = yield* EditedHandlers.findStateChecks(recorder.service, own)
+    const check = yield* findLastState(target, entries)
     const apply = Effect.fnUntraced(function*(block: ReadonlyArray<Entry>) {
       const count = (check?.index ?? 0) - state.index
       if (check === undefined || count <= 0 || count > block.length) {
         return yield* Replay.applyBlock(machine, state, block)
       }
       yield* Replay.applyBlock(machine, state, block.slice(0, count))
-      yield* Effect.mapError(check.run, () => differsAt("another state", check.index))
+      if (yield* agrees(hashing, check)) onAgreed(check.index)
       yield* Replay.applyBlock(machine, state, block.slice(count))
     })
     yield* Stream.runForEach(entries, apply)
@@ -134,10 +167,10 @@ const replayed = Effect.fnUntraced(
     if (number !== current.definition.version) {
       return yield* unreadable(`at ${when}, the machine had version ${number}. Use the program that ran then`)
     }
-    return { current, lastRun: lastRun() }
+    return { current, hashing, last: state.index, lastRun: lastRun() }
   },
   Replayer.quietly,
-  Effect.catchDefect((defect) => isRefusal(defect) ? Effect.fail(defect) : Effect.die(defect))
+  Effect.catchDefect(asFailure)
 )
 
 /**
@@ -167,20 +200,60 @@ const findLastCheck = Effect.fnUntraced(
   }
 )
 
-/** Returns the machine after the entry `last`, if the checksums after that entry agree too. */
-const verified = Effect.fnUntraced(function*(target: Target, source: Source & Extended, last: LogIndex, when: string) {
-  const { current, lastRun } = yield* replayed(target, source, when)
-  const end = lastRun === 0 ? 0 : yield* findLastCheck(target, source, lastRun)
-  if (end <= last) return current
-  // The first run can't simply go on. It may have ended inside a pack, and a handler may modify the
-  // state that it has returned.
-  const entries = source.extended.pipe(
+const upTo = (source: Source & Extended, end: LogIndex): Source => ({
+  ...source,
+  entries: source.extended.pipe(
     Stream.takeUntil((some) => some.some(({ index }) => index >= end)),
     Stream.map((some) => some.filter(({ index }) => index <= end))
   )
-  // The program of that moment need not be able to read the commands of a later release.
-  yield* Effect.catchIf(replayed(target, { ...source, entries }, `revision ${end}`), isOtherProgram, () => Effect.void)
-  return current
+})
+
+/** Returns true for an error of a run past the moment that says nothing against this program. */
+const isLaterRelease = (error: object): boolean =>
+  isOtherProgram(error) || (error instanceof HistoryError && error.reason !== "Differs")
+
+/** Returns true if the replay leads to the state in the archive's next snapshot. */
+const reachesSnapshot = Effect.fnUntraced(
+  function*(target: Target, source: Source & Extended) {
+    if (source.nextSnapshot === undefined) return false
+    const { content, index } = source.nextSnapshot
+    // Keep only the checksum of the snapshot's state, so that it needs no memory during the run.
+    const [told] = yield* Effect.flatMap(restored(target, content), ({ hashing }) => statesOf(hashing))
+    if (told === undefined) return false
+    const { hashing, last } = yield* replayed(target, upTo(source, index), `revision ${index}`, () => {})
+    return last === index && (yield* agrees(hashing, { ...told, engine: Checksums.engine(), index }))
+  },
+  Effect.catchDefect(asFailure),
+  Effect.catchIf(isLaterRelease, () => Effect.succeed(false))
+)
+
+const unconfirmed = ({ nextSnapshot }: Extended, when: string, confirmed: LogIndex): HistoryError => {
+  const cure = nextSnapshot === undefined
+    ? "The archive has no checksum or snapshot after the last commands yet. Run titan snapshot upload while the "
+      + "cluster runs, and try again"
+    : `The next snapshot, of revision ${nextSnapshot.index}, can't be compared with this program's state. `
+      + "If the machine got a new version or new commands until then, use the program that has those too"
+  return notKept(
+    `nothing confirms that these handlers compute the servers' state at ${when}. ${cure}. `
+      + `Or ask for revision ${confirmed}, which is confirmed`
+  )
+}
+
+/** Returns the machine after the entry `last`, if a state of the servers confirms its handlers. */
+const verified = Effect.fnUntraced(function*(target: Target, source: Source & Extended, last: LogIndex, when: string) {
+  let confirmed = source.base
+  const onAgreed = (index: LogIndex): void => void (confirmed = Math.max(confirmed, index))
+  const { current, lastRun } = yield* replayed(target, source, when, onAgreed)
+  const end = lastRun === 0 ? 0 : yield* findLastCheck(target, source, lastRun)
+  if (end > last) {
+    // The first run can't simply go on. It may have ended inside a pack, and a handler may modify
+    // the state that it has returned.
+    const again = replayed(target, upTo(source, end), `revision ${end}`, onAgreed)
+    // The program of that moment need not be able to read the commands of a later release.
+    yield* Effect.catchIf(again, isOtherProgram, () => Effect.void)
+  }
+  if (confirmed >= lastRun || (yield* reachesSnapshot(target, source))) return current
+  return yield* unconfirmed(source, when, confirmed)
 })
 
 /**
@@ -202,8 +275,8 @@ export const at = (
     const { definition: { version }, held: { state } } = yield* ArchiveReader.read(
       archive,
       moment,
-      ({ content, extended, log: { entries, last }, snapshot }) =>
-        verified(target, { base: snapshot.last.index, content, entries, extended }, last.index, when)
+      ({ content, extended, log: { entries, last }, nextSnapshot, snapshot }) =>
+        verified(target, { base: snapshot.last.index, content, entries, extended, nextSnapshot }, last.index, when)
     )
     return yield* Effect.try({
       try: () => new Steps(target.chain).stateOf({ state, version }),
@@ -225,6 +298,7 @@ export interface PlainSource extends Pick<Sources.Source, "base" | "last"> {
   readonly content: AsyncIterable<Uint8Array>
   readonly entries: AsyncIterable<ReadonlyArray<Entry>>
   readonly extended: AsyncIterable<ReadonlyArray<Entry>>
+  readonly nextSnapshot: { readonly index: LogIndex; readonly content: AsyncIterable<Uint8Array> } | undefined
 }
 
 /** A state of the version that ran, in the form that a snapshot of this release would store. */
@@ -241,8 +315,15 @@ const streamOf = <A>(items: AsyncIterable<A>): Stream.Stream<A, StorageError> =>
   )
 
 /** Resolves with the state after the last entry of the source, or rejects with a `HistoryError`. */
-export const stored = (target: Target, { base, content, entries, extended, last }: PlainSource): Promise<Stored> => {
-  const source = { base, content: streamOf(content), entries: streamOf(entries), extended: streamOf(extended) }
+export const stored = (target: Target, plain: PlainSource): Promise<Stored> => {
+  const { base, last, nextSnapshot: next } = plain
+  const source = {
+    base,
+    content: streamOf(plain.content),
+    entries: streamOf(plain.entries),
+    extended: streamOf(plain.extended),
+    nextSnapshot: next && { index: next.index, content: streamOf(next.content) }
+  }
   return verified(target, source, last, `revision ${last}`).pipe(
     Effect.map(({ definition, format, held }) => ({
       version: definition.version,

@@ -43,7 +43,10 @@ const start = Effect.fnUntraced(function*(kind: "typed" | "plain" | "alone" | "s
       Titan.runHere(["snapshot", "status", archive]),
       ({ stdout }) => Number([...stdout.matchAll(/revisions \d+ to (\d+)/g)].at(-1)?.[1]) >= revision
     )
-  return { archive, archived, folder, here, run, temporary, url: server.peers.n1 }
+  /** Exports the archive's end with the program, once the leader has logged the state's checksum. */
+  const replayed = (machine: string) =>
+    until(run([machine, "--from", archive, "--program", program]), ({ stderr }) => !stderr.includes("nothing confirms"))
+  return { archive, archived, folder, here, replayed, run, temporary, url: server.peers.n1 }
 })
 
 /** Returns the rows and the revision of a complete export. */
@@ -79,9 +82,9 @@ it.live("a cluster, its backup and its archive give the same lines, or none", ()
     yield* archived(present.revision)
     const then = ["ledger", "--from", archive, "--at", at]
     assertRefused(yield* run(then), 2, /has changed since .* Add --program/)
+    yield* here("snapshot", "upload")
     assert.deepStrictEqual(parsed(yield* run([...then, "--program", program])).rows, [ada])
     // A write to the store after the snapshot doesn't change the machine.
-    yield* here("snapshot", "upload")
     const { revision } = JSON.parse((yield* here("put", "a", "1", "--json")).stdout)
     yield* archived(revision)
     assert.deepStrictEqual(parsed(yield* run(["ledger", "--from", archive])).rows, present.rows)
@@ -111,7 +114,7 @@ it.live(
   "a plain machine is exported from the cluster, and from the archive with its module",
   () =>
     Effect.gen(function*() {
-      const { archive, archived, run, url } = yield* start("plain")
+      const { archive, archived, replayed, run, url } = yield* start("plain")
       yield* Effect.promise(async () => {
         await using titan = connect({ endpoints: [url], token: writer.token })
         await titan.machine("visits").propose(null)
@@ -119,7 +122,7 @@ it.live(
       const { revision, rows } = parsed(yield* run(["visits"]))
       assert.deepStrictEqual(rows, [{ path: "count", value: 1 }])
       yield* archived(revision)
-      assert.deepStrictEqual(parsed(yield* run(["visits", "--from", archive, "--program", program])).rows, rows)
+      assert.deepStrictEqual(parsed(yield* replayed("visits")).rows, rows)
       assertRefused(yield* run(["other", "--from", archive, "--program", program]), 2, /exports no machine other/)
     }),
   { tags: "long/cli" }
@@ -127,7 +130,7 @@ it.live(
 
 it.live("a machine that runs without the store is exported too", () =>
   Effect.gen(function*() {
-    const { archive, archived, run, url } = yield* start("alone")
+    const { archive, archived, replayed, run, url } = yield* start("alone")
     yield* Effect.flatMap(Ledger.client, (ledger) => ledger.Book({ account: "ada" })).pipe(
       Effect.provide(Layer.provide(
         Ledger.layerClient({ alone: true }),
@@ -138,7 +141,7 @@ it.live("a machine that runs without the store is exported too", () =>
     assert.deepStrictEqual(rows, [ada])
     yield* archived(revision)
     assertRefused(yield* run(["ledger", "--from", archive]), 2, /Add --program/)
-    assert.deepStrictEqual(parsed(yield* run(["ledger", "--from", archive, "--program", program])).rows, rows)
+    assert.deepStrictEqual(parsed(yield* replayed("ledger")).rows, rows)
   }), { tags: "long/cli" })
 
 it.live("the snapshot of a restored directory that has not run is refused", () =>

@@ -97,7 +97,7 @@ const noMachine = (name: string, machines: ReadonlyArray<string>, revision: numb
 
 /** Reads the whole source once, so that damage and a wrong name show before the first line. */
 const examine = Effect.fnUntraced(
-  function*(given: Source & Partial<Pick<ArchiveReader.Opened, "extended">>, machine: string) {
+  function*(given: Source & Partial<Pick<ArchiveReader.Opened, "extended" | "nextSnapshot">>, machine: string) {
     const base = given.snapshot.last.index
     const revision = given.log?.last.index ?? base
     yield* tell(`reading the snapshot of revision ${base}`)
@@ -128,7 +128,8 @@ const examine = Effect.fnUntraced(
       isChanged,
       content: source.content,
       entries,
-      extended: given.extended ?? Stream.empty
+      extended: given.extended ?? Stream.empty,
+      nextSnapshot: given.nextSnapshot
     }
   }
 )
@@ -162,7 +163,9 @@ const printReplayed = Effect.fnUntraced(
     const content = yield* Stream.toAsyncIterableEffect(examined.content)
     const entries = yield* Stream.toAsyncIterableEffect(examined.entries)
     const extended = yield* Stream.toAsyncIterableEffect(examined.extended)
-    const source = { base, last: revision, isAlone: name === undefined, content, entries, extended }
+    const next = examined.nextSnapshot
+    const nextSnapshot = next && { index: next.index, content: yield* Stream.toAsyncIterableEffect(next.content) }
+    const source = { base, last: revision, isAlone: name === undefined, content, entries, extended, nextSnapshot }
     const stored = yield* Effect.tryPromise({ try: () => replay(source), catch: toFailed })
     return yield* print({ ...stored, content: Stream.fromAsyncIterable(stored.content, toFailed) }, withSecrets)
   }

@@ -20,7 +20,7 @@ import * as SnapshotFormat from "../../../layers/wire/SnapshotFormat.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { type Archive, ArchiveError } from "../Archive.ts"
 import * as LogObject from "../formats/LogObject.ts"
-import type { LogPart, Range } from "../formats/ObjectNames.ts"
+import type { Base, LogPart, Range } from "../formats/ObjectNames.ts"
 import * as Objects from "../Objects.ts"
 import * as ArchivedSnapshot from "./ArchivedSnapshot.ts"
 import * as CommitTimes from "./CommitTimes.ts"
@@ -45,6 +45,10 @@ export interface Opened extends Restore.Source {
    * They end at the second base after the moment, or at a log that is missing or damaged.
    */
   readonly extended: Stream.Stream<ReadonlyArray<Entry>, StorageError>
+  /** The first later base that includes the moment. `extended` leads to it. */
+  readonly nextSnapshot:
+    | { readonly index: LogIndex; readonly content: Stream.Stream<Uint8Array, StorageError> }
+    | undefined
   readonly history: string
   /**
    * The name of the history's folder. Unlike `history`, it is the same whether the caller gave
@@ -264,6 +268,16 @@ const logsOf = (state: State, { logs }: Periods.Period, range: Range, isBackward
   )
 }
 
+/** Notes a missing or damaged base, so that `read` tries again with another one. */
+const snapshotOf = (state: State, base: Base | undefined): Opened["nextSnapshot"] =>
+  base && {
+    index: base.index,
+    content: Stream.unwrap(Effect.map(ArchivedSnapshot.open(state.archive, base), ({ content }) => content)).pipe(
+      Stream.tapError(note(state, base.name)),
+      Stream.mapError(({ message }) => new StorageError({ reason: "Failed", path: base.name, message }))
+    )
+  }
+
 const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effect.fn.Return<Opened, ArchiveError> {
   yield* refresh(state, moment)
   const { index, period } = yield* locate(state, moment)
@@ -318,6 +332,7 @@ const attempt = Effect.fnUntraced(function*(state: State, moment: Moment): Effec
           ? Stream.empty
           : Stream.fail(toStorageError(error))
     ),
+    nextSnapshot: snapshotOf(state, period.bases.find((one) => one.index > base.index && one.index >= index)),
     endsInPack: cut !== undefined,
     history: state.listing.history,
     folder: basename(locationOf(state)),

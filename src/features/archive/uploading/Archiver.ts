@@ -15,7 +15,7 @@ import type * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import { isUnknown } from "../../../domain/Configuration.ts"
 import type { LogIndex, Term } from "../../../domain/Entry.ts"
-import { mustMove, type NodeState } from "../../../domain/NodeState.ts"
+import { knownLeader, mustMove, type NodeState } from "../../../domain/NodeState.ts"
 import type { Origin } from "../../../layers/storage/backups/Origin.ts"
 import { isSettled } from "../../../services/node/cluster/Leadership.ts"
 import type { RaftNode } from "../../../services/node/NodeService.ts"
@@ -337,6 +337,18 @@ class Archiver {
   })
 
   /**
+   * Returns true if the archive should end with a base when this server stops. Without a successor,
+   * no leader logs the checksums for the last commands of users' machines, and a question about
+   * their state needs a base instead (`PastState.ts`). A large one would delay the stop.
+   */
+  #needsLastBase(uploads: Uploads | undefined, index: LogIndex): boolean {
+    const { hasOwnMachines, state } = this.#parts.watching
+    const { id, snapshot, unsnapshottedBytes } = state()
+    return hasOwnMachines && (knownLeader(state()) ?? id) === id && (uploads?.bases.at(-1)?.index ?? index) < index
+      && snapshot.sizeBytes + unsnapshottedBytes <= Limits.lastBaseBytesMax
+  }
+
+  /**
    * Uploads the entries up to `index` when the server stops. It adds a base if one is needed,
    * because a program may stop before its first round, or during the upload of its base.
    */
@@ -346,7 +358,9 @@ class Archiver {
     const uploads = known === undefined || needsBase(known) ? yield* this.#openAndList() : known
     // Upload the logs first, because the time limit of the stop may run out during a base's upload.
     yield* this.#putLogs(uploads, index)
-    if (needsBase(uploads)) yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
+    if (needsBase(uploads) || this.#needsLastBase(uploads, index)) {
+      yield* Effect.andThen(this.#putBase(uploads), this.#putLogs(uploads, index))
+    }
   })
 
   /**
@@ -357,7 +371,7 @@ class Archiver {
     const { commitIndex } = watching.state()
     const hasLed = clocks.now() - this.#ledMs < Limits.retryMsMax || leads(watching.state())
     const isBehind = (): boolean => (this.#restorable ?? 0) < commitIndex
-    if (!hasLed || !isBehind()) return
+    if (!hasLed || !(isBehind() || this.#needsLastBase(this.#uploads, commitIndex))) return
     // Retry once, because the first attempt fails if this server has to move to a new folder.
     const stored = Effect.retry(this.#putRest(commitIndex), { times: 1 })
     yield* Effect.ignoreCause(Effect.timeout(Effect.interruptible(stored), Limits.stopMsMax))

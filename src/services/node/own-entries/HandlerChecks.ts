@@ -33,8 +33,10 @@ export class HandlerChecks implements Source {
   #own: OwnHandlers | undefined
   #sumDueMs = Infinity
   /** The checksums of the state that this server has last offered, and last put into a batch. */
-  #offeredState: string | undefined
-  #toldState: string | undefined
+  #offeredState: LoggedState | undefined
+  #toldState: LoggedState | undefined
+  /** The machine has applied no command after this index. */
+  #busyIndex = 0
   #appended = { term: 0, index: 0 }
 
   constructor(parts: Parts) {
@@ -68,7 +70,11 @@ export class HandlerChecks implements Source {
     if (checksums === undefined || !handlers.isEnforced()) return undefined
     const { states } = checksums
     const found = states.checksums.find(({ machine }) => machine === (hosted.name || unnamed))
-    if (found === undefined || found.value === this.#toldState) return undefined
+    if (found === undefined) return undefined
+    const told = this.#toldState
+    // Repeat a checksum after commands that have left the state as it was. `stateAt` needs proof of
+    // that too (`PastState.ts`).
+    if (found.value === told?.value && told.index >= Math.min(states.index, this.#busyIndex)) return undefined
     return { _tag: "State", index: states.index, engine: Checksums.engine(), layout: found.layout, value: found.value }
   }
 
@@ -77,13 +83,14 @@ export class HandlerChecks implements Source {
     const { handlers, hosted, isFrozen, now } = this.#parts
     const { outcomes } = handlers
     if (outcomes.size === 0) return none
+    if (outcomes.isDue) this.#busyIndex = state.lastApplied
     this.#sumDueMs = outcomes.isDue ? Math.min(this.#sumDueMs, now() + sumPauseMs) : Infinity
     const marks = this.#marksDue(state)
     const sums = now() >= this.#sumDueMs ? outcomes.entry() : undefined
     // While commands arrive, the state's checksum waits for the next sums, to share their batch.
     const checksum = sums !== undefined || !outcomes.isDue ? this.#stateDue() : undefined
     if ((marks ?? sums ?? checksum) === undefined || hosted.isUndeclared()) return none
-    this.#offeredState = checksum?.value ?? this.#toldState
+    this.#offeredState = checksum ?? this.#toldState
     return [marks, sums, checksum && handlers.encode(checksum)]
       .flatMap((entry) => entry === undefined ? [] : [{ bytes: hosted.addressed(entry) }])
       .filter(({ bytes }) => !isFrozen(bytes))
