@@ -36,6 +36,7 @@ import * as Durations from "../../services/options/Durations.ts"
 import * as KnownOptions from "../../services/options/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
+import * as StartGuard from "../../support/StartGuard.ts"
 import { decodeEntries } from "../wire/EntryCodec.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
@@ -370,6 +371,7 @@ const platformProblem = (): string | undefined =>
   process.platform === "win32" ? withoutDirectorySync : File.permissionProblem()
 
 const make = Effect.fnUntraced(function*(options: Options) {
+  StartGuard.check()
   KnownOptions.check(options, optionNames, "the storage")
   const directory = Path.resolve(options.directory)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }

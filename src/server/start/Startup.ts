@@ -12,6 +12,7 @@ import * as MistypedPaths from "../../layers/storage/MistypedPaths.ts"
 import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import type { SettingsError } from "../../services/errors/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import * as StartGuard from "../../support/StartGuard.ts"
 import * as TemporalSupport from "../../support/TemporalSupport.ts"
 import * as Assembly from "../Assembly.ts"
 import * as AutomaticBackups from "../background/AutomaticBackups.ts"
@@ -82,6 +83,7 @@ const checkMovedDirectory = Effect.fnUntraced(function*(directory: string) {
 
 /** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
+  StartGuard.check()
   const problem = permissionProblem() ?? TemporalSupport.problem()
   if (problem !== undefined) return yield* invalid(problem)
   const values = complete(description.values)

@@ -144,6 +144,16 @@ it.live("a machine that runs without the store is exported too", () =>
     assert.deepStrictEqual(parsed(yield* replayed("ledger")).rows, rows)
   }), { tags: "long/cli" })
 
+it.live("a program that starts a server is refused before it makes a directory", () =>
+  Effect.gen(function*() {
+    const folder = yield* Titan.directory
+    const module = join(import.meta.dirname, "exportedMain.ts")
+    const env = { TITAN_ID: "n1", TITAN_PEERS: `n1=${(yield* single).peers.n1}`, TITAN_DIRECTORY: join(folder, "data") }
+    const ended = yield* Titan.run(["machine", "export", "ledger", "--from", folder, "--program", module], { env })
+    assertRefused(ended, 2, /it starts a server/)
+    assert.isEmpty(readdirSync(folder))
+  }))
+
 it.live("the snapshot of a restored directory that has not run is refused", () =>
   Effect.gen(function*() {
     const snapshot = join(import.meta.dirname, "../../fixtures/replay-5/004108072012296-125337891.snapshot")

@@ -32,7 +32,7 @@ import { type CommandFailed, failed, notMet, usageError } from "../../ExitCodes.
 import { failure } from "../../sql/Export.ts"
 import * as StandardError from "../../text/StandardError.ts"
 import * as StandardOutput from "../../text/StandardOutput.ts"
-import type { HasSecrets } from "./JsonValues.ts"
+import type { HasSecrets, UnknownNames } from "./JsonValues.ts"
 import * as ProgramModule from "./ProgramModule.ts"
 import * as StateLines from "./StateLines.ts"
 import * as StoredState from "./StoredState.ts"
@@ -136,7 +136,7 @@ const examine = Effect.fnUntraced(
 
 type Examined = Effect.Success<ReturnType<typeof examine>>
 
-type Failure = StorageError | StoredState.NeedsProgram | HasSecrets
+type Failure = StorageError | StoredState.NeedsProgram | HasSecrets | UnknownNames
 
 const printSnapshot = Effect.fnUntraced(function*({ base, content, isChanged, name }: Examined, withSecrets: boolean) {
   if (isChanged) {
@@ -182,6 +182,14 @@ const printAll = Effect.fnUntraced(function*(flags: Flags, examined: Examined, r
     Effect.catchTag("NeedsProgram", ({ problem }) =>
       Effect.fail(usageError(
         `nothing was exported: ${problem}. Add --program FILE, with the module that exports the machine's handlers`
+      ))),
+    Effect.catchTag("UnknownNames", () =>
+      Effect.fail(failure(
+        failed,
+        "Unsupported",
+        `the export of ${machine} has stopped at a value whose fields it can't name: they are stored under ids, `
+          + "and the value doesn't show which member of its union it is. Read this state with a query, or with "
+          + "MachineHistory.stateAt"
       ))),
     Effect.catchTag("HasSecrets", () =>
       Effect.fail(usageError(

@@ -64,9 +64,19 @@ const scalars = new Map<string, (stored: unknown) => unknown>([
 /** The state has a `Redacted` value, and the operator has not asked for those. */
 export class HasSecrets extends Data.TaggedError("HasSecrets") {}
 
+/** A value has fields that are stored under ids, and its union's members name them differently. */
+export class UnknownNames extends Data.TaggedError("UnknownNames") {}
+
 export const isObject = (tree: unknown): tree is Properties =>
   typeof tree === "object" && tree !== null && !Array.isArray(tree) && !(tree instanceof Box) &&
   !(tree instanceof Uint8Array)
+
+/** Returns true if a tree has a field that is stored under its id, at any depth. */
+const hasIds = (tree: unknown): boolean => {
+  if (tree instanceof Box) return hasIds(tree.value)
+  if (Array.isArray(tree)) return tree.some(hasIds)
+  return isObject(tree) && Object.keys(tree).some((key) => /^\0\d/.test(key) || hasIds(tree[key]))
+}
 
 export class JsonValues {
   readonly #nodes: SchemaLayout["nodes"]
@@ -120,13 +130,21 @@ export class JsonValues {
     })
   }
 
-  /** Returns the struct or array of the layout that describes an opened tree. */
+  /**
+   * Returns the struct or array of the layout that describes an opened tree. A tree doesn't name its
+   * member of a union, so this throws `UnknownNames` if a wrong choice could misname a field.
+   */
   memberFor(place: Place, tree: unknown): Place {
     const kind = Array.isArray(tree) ? "Array" : "Struct"
     if (place?._tag !== "Union") return place?._tag === kind ? place : undefined
     const members = this.membersOf(place, kind)
-    if (members.length < 2 || !isObject(tree)) return members[0]
-    return members.find((member) => this.#fits(member as Struct, tree)) ?? members[0]
+    if (members.length < 2 || !(isObject(tree) || Array.isArray(tree))) return members[0]
+    const fitting = isObject(tree) ? members.filter((member) => this.#fits(member as Struct, tree)) : members
+    if (fitting.length !== 1 && hasIds(tree)) {
+      const texts = new Set(fitting.map((member) => JSON.stringify(this.of(tree, member))))
+      if (texts.size !== 1) throw new UnknownNames()
+    }
+    return fitting[0] ?? members[0]
   }
 
   itemOf(array: Place, position: number): Place {

@@ -14,7 +14,8 @@ import { type Chain, definitionsOf } from "../../../services/machine/typed/Defin
 import * as PlainMachine from "../../../services/named-machines/PlainMachine.ts"
 import { version } from "../../../services/status/ServerStatus.ts"
 import { messageOf, propertiesOf } from "../../../support/Properties.ts"
-import { type CommandFailed, usageError } from "../../ExitCodes.ts"
+import * as StartGuard from "../../../support/StartGuard.ts"
+import { type CommandFailed, usage, usageError } from "../../ExitCodes.ts"
 
 export type Replay = (source: PastState.PlainSource) => Promise<PastState.Stored>
 
@@ -22,7 +23,9 @@ const newest = (chain: Chain): number => chain.at(-1)?.version ?? 0
 
 /**
  * Returns the export with the machine's name. Failing that, a module may export several versions of
- * the machine, so this returns the newest one, with the most earlier versions.
+ * the machine, so this returns the newest one, with the most earlier versions. A wrong choice
+ * gives no wrong export, because `PastState.ts` refuses handlers that the servers' data doesn't
+ * confirm.
  */
 const find = (exported: Readonly<Record<string, unknown>>, name: string): unknown => {
   const named = propertiesOf(exported["machines"])[name] ?? exported[name]
@@ -40,9 +43,16 @@ const find = (exported: Readonly<Record<string, unknown>>, name: string): unknow
   return best.machine
 }
 
+/** Ends the process at once, because the module's other work, such as its routes, must not go on. */
+const refuseServer = (path: string): never => {
+  process.stderr.write(`--program ${path}: it starts a server. Give a module that only defines the machine\n`)
+  process.exit(usage)
+}
+
 const replayWith = (path: string, name: string): Replay => {
   // Standard output carries the export, so the program must not log there.
   globalThis.console = new Console(process.stderr)
+  StartGuard.install(() => refuseServer(path))
   const require = createRequire(path)
   const machine = find(require(path), name)
   const chain = definitionsOf(machine)

@@ -12,7 +12,7 @@ import { Code } from "../../../services/machine/state/Tokens.ts"
 import { jsonType } from "../../../services/machine/state/Tree.ts"
 import { type Open, TreeReader } from "../../../services/machine/state/TreeReader.ts"
 import type { Incoming } from "../../../services/snapshot-content/ContentFrames.ts"
-import { type Field, HasSecrets, isObject, JsonValues, type Place } from "./JsonValues.ts"
+import { type Field, HasSecrets, isObject, JsonValues, type Place, UnknownNames } from "./JsonValues.ts"
 
 type Lines = Generator<string, void>
 
@@ -110,14 +110,18 @@ export const read = <E>(
   incoming: Incoming<E>,
   layout: SchemaLayout,
   withSecrets: boolean
-): Stream.Stream<string, E | HasSecrets> =>
-  Stream.suspend((): Stream.Stream<string, E | HasSecrets> => {
+): Stream.Stream<string, E | HasSecrets | UnknownNames> =>
+  Stream.suspend((): Stream.Stream<string, E | HasSecrets | UnknownNames> => {
     if (layout.hasSecrets === true && !withSecrets) return Stream.fail(new HasSecrets())
     const reader = new TreeReader()
     const writer = new Writer(new JsonValues(layout, withSecrets))
     const next = Effect.gen(function*() {
       reader.read(yield* incoming.frame, yield* incoming.frame)
       return [[...writer.linesOf(reader)], reader.isDone ? Option.none() : Option.some(undefined)] as const
-    }).pipe(Effect.catchDefect((defect) => defect instanceof HasSecrets ? Effect.fail(defect) : Effect.die(defect)))
+    }).pipe(
+      Effect.catchDefect((defect) =>
+        defect instanceof HasSecrets || defect instanceof UnknownNames ? Effect.fail(defect) : Effect.die(defect)
+      )
+    )
     return Stream.paginate(undefined, () => next)
   })

@@ -123,6 +123,18 @@ it.effect("fields that are stored under ids get their names, also in unions", ()
   )
 })
 
+it.effect("a field under an id is refused if the members of its union could give it two names", () =>
+  Effect.gen(function*() {
+    const cents = Schema.Int.pipe(SchemaBinary.fieldId(1))
+    const card = Schema.Tuple([Schema.Literal("card"), Schema.Struct({ id: cents })])
+    const cash = Schema.Tuple([Schema.Literal("cash"), Schema.Struct({ cents })])
+    const tip = Schema.Tuple([Schema.Literal("tip"), Schema.Struct({ cents })])
+    const misnamed = exported(Schema.Option(Schema.Union([cash, card])), Option.some(["card", { id: 7 }] as const))
+    assert.strictEqual((yield* Effect.flip(misnamed))._tag, "UnknownNames")
+    const value = ["tip", { cents: 1 }] as const
+    yield* assertLines(Schema.Union([cash, tip]), value, [{ path: "", value }])
+  }))
+
 it.effect("values that the schema refuses, doesn't declare or doesn't type are exported too", () =>
   assertLines(
     Schema.Array(Schema.Struct({ cents: Schema.Int, note: Schema.Unknown })),
