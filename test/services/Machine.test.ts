@@ -41,6 +41,13 @@ describe("Machine", () => {
       assert.include((yield* Effect.flip((yield* Seat.client).Release())).message, "returns timres")
     }).pipe(served(Seat.implement(named)({ ...handlers, Release: () => Result.succeed({ state: "", timres: {} }) }))))
 
+  it.effect("tells a program that uses the client of an earlier version to import the newest", () => {
+    const Next = Machine.make("seat", { commands: [Hold, Release], queries: [Holder], version: 2, previous: Seat })
+    const upgraded = Machine.upgrade(Seat.implement(named)(handlers), Next.implement(named)(handlers))
+    const found = Effect.catchDefect(Effect.as(Seat.client, "found"), (defect) => Effect.succeed(String(defect)))
+    return Effect.map(served(upgraded)(found), (text) => assert.match(text, /version 1.*import the newest definition/))
+  })
+
   it("reads inherited options", () => {
     const options = { commands: [Hold], queries: [Holder], version: 2, event: Schema.String }
     const [{ schemas }] = chainOf(

@@ -13,6 +13,8 @@ export interface Switch {
   readonly running: number
   /** The members that lack the next version, are out of reach, or hold upgrades. */
   readonly waitsFor: ReadonlyArray<string>
+  /** Those of `waitsFor` that hold upgrades. */
+  readonly holders: ReadonlyArray<string>
   /** The reason why the switch was called off, unless the leader is about to try again. */
   readonly failure: string | undefined
 }
@@ -30,12 +32,15 @@ export const findSwitches = (statuses: ReadonlyArray<Versions>, leaderId?: strin
     if (ahead === undefined) return []
     const waitsFor = [...new Set([...ahead.waitsFor, ...holders])]
     const isCalledOff = waitsFor.length === 0 && ahead.retriesSoon !== true
-    return { machine, running, waitsFor, failure: isCalledOff ? ahead.failure : undefined }
+    return { machine, running, waitsFor, holders, failure: isCalledOff ? ahead.failure : undefined }
   })
 }
 
-export const describeSwitch = ({ failure, running, waitsFor }: Switch): string => {
-  const pending = waitsFor.length === 0 ? "is pending" : `is pending, and waits for ${listed(waitsFor)}`
+export const describeSwitch = ({ failure, holders, running, waitsFor }: Switch): string => {
+  const held = holders.length === 0
+    ? ""
+    : ` (upgrades are held, so restart ${listed(holders)} without --hold-upgrades or TITAN_HOLD_UPGRADES)`
+  const pending = waitsFor.length === 0 ? "is pending" : `is pending, and waits for ${listed(waitsFor)}${held}`
   return `the switch to version ${running + 1} ${failure === undefined ? pending : "was called off"}`
 }
 

@@ -50,7 +50,7 @@ const statusOf = (node: NodeParts, peers: Status["peers"], timeMs: number): Stat
     ...node.progress.report(state),
     ...node.requests.counts.reported,
     leaderless: node.leaderless.gap(),
-    stalled: node.applyMonitor.stall(nowMs, diskStallMs(state.settings)),
+    stalled: node.applyMonitor.stall(nowMs, diskStallMs(state.settings) + node.upgrades.graceMs(nowMs)),
     peers,
     ...diskMarks(node.storage.identity.diskId, peers),
     timeMs,

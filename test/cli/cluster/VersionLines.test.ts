@@ -34,7 +34,10 @@ it("says that a switch is pending, whom it waits for, or that it was called off"
     ], "n1").join()
   assert.strictEqual(lineWith({}), "the state machine runs version 1; the switch to version 2 is pending")
   assert.match(lineWith({ waitsFor: ["n3"] }), /is pending, and waits for n3$/)
-  assert.match(lineWith({}, ["n2"]), /is pending, and waits for n2$/)
+  assert.match(
+    lineWith({}, ["n2"]),
+    /is pending, and waits for n2 \(upgrades are held, so restart n2 without --hold-upgrades/
+  )
   assert.match(lineWith({ failure: "it throws" }), /version 2 was called off$/)
   assert.notInclude(lineWith({ running: 2 }), "switch")
 })

@@ -42,12 +42,13 @@ export const widerState = Schema.Struct({
 export const serving = <A, E>(
   storage: Layer.Layer<Storage, StorageError>,
   machine: Layer.Layer<StateMachine.StateMachine>,
-  use: (client: RaftClient.RaftClient["Service"]) => Effect.Effect<A, E>
+  use: (client: RaftClient.RaftClient["Service"]) => Effect.Effect<A, E>,
+  loggers: ReadonlyArray<Logger.Logger<unknown, void>> = []
 ) => {
   const transport = TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" })
   const node = Layer.provide(RaftNode.layer({ configuration: ofVoters(["n1"]) }), [storage, transport, machine])
   return Effect.flatMap(RaftClient.RaftClient, use).pipe(
     Effect.provide(Layer.provide(RaftClient.layerNode(), node), { local: true }),
-    Effect.provide(Logger.layer([]))
+    Effect.provide(Logger.layer(loggers))
   )
 }

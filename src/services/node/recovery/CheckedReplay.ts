@@ -89,6 +89,9 @@ const report = (
 /** The number of entries that are applied between two yields. */
 const sliceEntries = 256
 
+/** A start that applies this many entries says so, because it may take long and answers nobody. */
+const manyEntries = 1000
+
 export interface Replayed extends Beginning {
   readonly restored: Restored
   /** True if `apply` has thrown (`FailedCommands.ts`). */
@@ -108,6 +111,10 @@ export const run = Effect.fnUntraced(function*(
   const { stateHashing } = machine
   const base = { index: restored.last.index, reading: Checksums.read(stateHashing) }
   if (expected === undefined) return { restored, base, states: Checksums.noStates, hasFailed: false }
+  const count = expected.last.index - base.index
+  if (count >= manyEntries) {
+    yield* Effect.annotateLogs(Effect.logInfo("applying the log since the last snapshot"), { entries: count })
+  }
   const at = { sessions: restored.sessions, level: restored.level, index: base.index }
   let hasFailed = false
   const apply: Machine["apply"] = (commands) =>

@@ -368,3 +368,16 @@ describe("a plain object", () => {
       }
     }))
 })
+
+it.effect("the rest of a batch with a switch has the switch's patience, so that it counts as no stall", () =>
+  Effect.gen(function*() {
+    const seen: Array<number | undefined> = []
+    const probe = (state: unknown) => {
+      seen.push(machine.patienceMs?.())
+      return { state, result: 0 }
+    }
+    const { apply, machine } = yield* built(upgraded({}, { apply: probe }))
+    yield* apply(switchTo(2), add(2, 1))
+    yield* apply(add(2, 1))
+    assert.deepStrictEqual(seen, [600_000, 0])
+  }))

@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as HashMap from "effect/HashMap"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import { execSync } from "node:child_process"
@@ -73,6 +74,26 @@ it.effect(
     yield* restart({})
     assert.match(yield* restart({ note: "" }), /computes different results/)
     assert.strictEqual(yield* restart({ note: undefined }), "2")
+  })
+)
+
+it.effect(
+  "a start that applies a long log says so",
+  simulated(function*() {
+    const disk = StorageMemory.makeDisk({ clusterId: "test", nodeId: "n1" })
+    const storage = Layer.provide(notingIn(new Map()), StorageMemory.layer({ disk }))
+    const machine = ledger()
+    const lines: Array<string> = []
+    const logger = Logger.make(({ message }) => void lines.push(String(message)))
+    const run = (count: number) =>
+      serving(storage, machine.layer, (client) => {
+        const commands = Effect.replicateEffect(machine.on(client).propose(1), count, { concurrency: 100 })
+        return Effect.all([Effect.sleep(3000), commands, Effect.sleep(3000)])
+      }, [logger]).pipe(Effect.provideService(IsPlanned, false))
+    yield* Effect.all([run(1), run(1000)])
+    assert.notInclude(lines, "applying the log since the last snapshot")
+    yield* run(0)
+    assert.include(lines, "applying the log since the last snapshot")
   })
 )
 
