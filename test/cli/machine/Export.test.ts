@@ -43,7 +43,7 @@ const start = Effect.fnUntraced(function*(kind: "typed" | "plain" | "alone" | "s
       Titan.runHere(["snapshot", "status", archive]),
       ({ stdout }) => Number([...stdout.matchAll(/revisions \d+ to (\d+)/g)].at(-1)?.[1]) >= revision
     )
-  /** Exports the archive's end with the program, once the leader has logged the state's checksum. */
+  /** Exports the archive's end with the program, once it has the state's checksum. */
   const replayed = (machine: string) =>
     until(run([machine, "--from", archive, "--program", program]), ({ stderr }) => !stderr.includes("nothing confirms"))
   return { archive, archived, folder, here, replayed, run, temporary, url: server.peers.n1 }

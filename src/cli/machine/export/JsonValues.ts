@@ -131,8 +131,8 @@ export class JsonValues {
   }
 
   /**
-   * Returns the struct or array of the layout that describes an opened tree. A tree doesn't name its
-   * member of a union, so this throws `UnknownNames` if a wrong choice could misname a field.
+   * Returns the struct or array of the layout that describes an opened tree. A tree doesn't name
+   * its member of a union, so this throws `UnknownNames` if a wrong choice could misname a field.
    */
   memberFor(place: Place, tree: unknown): Place {
     const kind = Array.isArray(tree) ? "Array" : "Struct"

@@ -43,7 +43,7 @@ const find = (exported: Readonly<Record<string, unknown>>, name: string): unknow
   return best.machine
 }
 
-/** Ends the process at once, because the module's other work, such as its routes, must not go on. */
+/** Ends the process at once, so that the module's other work, such as its routes, stops too. */
 const refuseServer = (path: string): never => {
   process.stderr.write(`--program ${path}: it starts a server. Give a module that only defines the machine\n`)
   process.exit(usage)
