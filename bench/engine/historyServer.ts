@@ -4,6 +4,7 @@
  */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
@@ -39,6 +40,9 @@ const { accounts, directory, id, peers }: Place = JSON.parse(process.argv[2] ?? 
 const place = Object.keys(peers).indexOf(id)
 const callers = 333
 
+/** Callers pause at this backlog, before the machine would refuse their commands. */
+const backlogMax = 100_000
+
 // The wallet keeps idempotency keys for a day. This run has the transfers of many days in minutes,
 // so it lets their keys expire sooner.
 const ShortKeys = Machine.make("wallet", { ...procedures, keepKeys: "5 seconds" })
@@ -59,19 +63,19 @@ const accountOf = (n: number, factor: number): string => `account-${(Math.imul(n
 
 const transfer = Effect.fnUntraced(function*(from: number, to: number) {
   const wallet = yield* Wallet.client
+  const maySend = Latch.makeUnsafe(true)
   let backlog = 0
   yield* backlogNow.pipe(
-    Effect.map((now) => backlog = Math.max(backlog, now)),
+    Effect.flatMap((now) => {
+      backlog = Math.max(backlog, now)
+      return now < backlogMax ? maySend.open : maySend.close
+    }),
     Effect.repeat(Schedule.spaced(100)),
     Effect.forkScoped
   )
-  const send = (n: number, retries = 120): Effect.Effect<unknown, unknown> =>
-    wallet.Transfer({ account: accountOf(n, 0x9e3779b1), to: accountOf(n, 0x85ebca6b), key: `${n}`, cents: 1 }).pipe(
-      // A full backlog slows the callers down, and shows in the results.
-      Effect.catchIf(
-        (error) => error._tag === "MachineError" && error.reason === "DiskFull" && retries > 0,
-        () => Effect.delay(Effect.suspend(() => send(n, retries - 1)), "1 second")
-      )
+  const send = (n: number): Effect.Effect<unknown, unknown> =>
+    maySend.whenOpen(
+      wallet.Transfer({ account: accountOf(n, 0x9e3779b1), to: accountOf(n, 0x85ebca6b), key: `${n}`, cents: 1 })
     )
   yield* forEveryThird(from, to, send)
   const rest = yield* backlogNow

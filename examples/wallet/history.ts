@@ -39,8 +39,8 @@ type Requirements = typeof Wallet.client.Identifier | Effect.Services<ReturnType
 
 export const HistoryLive = Machine.fromContract(Wallet).layerBatchConsumer(
   "history",
-  // A batch takes several round trips, so it must be larger than the number of callers.
-  { start: "oldest", batchSize: 5000 },
+  // Large batches let the consumer catch up, because their rows share the pages of the indexes.
+  { start: "oldest", batchSize: 25_000 },
   // Events from version 3 have no time, and get no row.
   (batch) => copy(batch.flatMap(({ event: { atMs, ...row } }) => atMs === undefined ? [] : [{ ...row, atMs }]))
 )
