@@ -7,6 +7,7 @@ import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import * as Reply from "../encoding/Reply.ts"
+import { describe, forSwitch } from "../encoding/SchemaLayout.ts"
 import { type ConversionEncodings, type Encoding, sorted } from "../encoding/StateEncoding.ts"
 import type { Codec } from "../encoding/ValueCodec.ts"
 import { IsHeapShort, needsMemory } from "../interface/UpgradeHooks.ts"
@@ -119,8 +120,10 @@ export const state = (
   )
 }
 
-function* convertingTimers(previous: Definition, next: Definition, old: ReadonlyArray<Timer>) {
-  const convert = commandConverter(previous, next)
+type Purpose = "Trial" | "Switch"
+
+function* convertingTimers(previous: Definition, next: Definition, old: ReadonlyArray<Timer>, purpose: Purpose) {
+  const convert = commandConverter(previous, next, purpose === "Trial" ? describe : (one) => forSwitch(describe(one)))
   const pace = new SlicedWork.Pace()
   const all: Array<Timer> = []
   for (const timer of old) {
@@ -139,9 +142,10 @@ function* convertingTimers(previous: Definition, next: Definition, old: Readonly
 export const timers = (
   previous: Definition,
   next: Definition,
-  old: ReadonlyArray<Timer>
+  old: ReadonlyArray<Timer>,
+  purpose: Purpose
 ): Effect.Effect<ReadonlyArray<Timer>, string> =>
-  explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old)))
+  explained("the waiting timers cannot be converted", SlicedWork.run(convertingTimers(previous, next, old, purpose)))
 
 /**
  * The error for a switch that would lose events. This text precedes the description of the cause,
