@@ -178,9 +178,13 @@ const machines = (options: Urls & Pick<Options, "tokens">) =>
   HttpApiBuilder.group(Api.Api, "machines", (handlers) =>
     Effect.gen(function*() {
       const { tokens } = options
-      const { hosted = [] } = yield* RaftNode.RaftNode
+      const { hosted = [], isNewCommand } = yield* RaftNode.RaftNode
       const nodeOf = yield* AccessControl.guardedNodes(tokens)
-      const callerOf = (request: Request) => ({ hosted, holder: tokens && AccessControl.grantOf(tokens, request) })
+      const callerOf = (request: Request) => ({
+        hosted,
+        isNewCommand,
+        holder: tokens && AccessControl.grantOf(tokens, request)
+      })
       let loading: Promise<typeof import("./routes/Machines.ts")> | undefined
       const routes = Effect.promise(() => loading ??= import("./routes/Machines.ts"))
       return handlers

@@ -6,7 +6,7 @@ import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
-import type { Term } from "../../domain/Entry.ts"
+import type { Sequenced, Term } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { SnapshotFailed, Stopped, SubscriptionFailed } from "../errors/RaftErrors.ts"
 import type { Hosted, NodeHooks } from "../machine/interface/NodeHooks.ts"
@@ -124,6 +124,12 @@ export interface Service extends NodeRequests {
    * @internal
    */
   readonly hosted?: ReadonlyArray<Hosted>
+  /**
+   * Returns false if this server has applied a command with these numbers, or lacks their session.
+   *
+   * @internal
+   */
+  readonly isNewCommand?: (sequenced: Sequenced) => boolean
   /**
    * Returns the request methods to use for the limited token `name`. Sessions that are opened
    * through them belong to that name.

@@ -5,6 +5,7 @@
  */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
+import type { Sequenced } from "../../../domain/Entry.ts"
 import type * as GuardedNode from "../../../layers/teams/GuardedNode.ts"
 import { Forbidden, type Role } from "../../../services/errors/RaftErrors.ts"
 import { describeDropped } from "../../../services/machine/interface/MachineNames.ts"
@@ -39,10 +40,11 @@ export interface Running {
    */
   readonly hasVersions: boolean
   readonly procedures: ReadonlyArray<Callable>
+  readonly resultChangedAt: ServedSchemas["resultChangedAt"]
   readonly on: LiveProtocol<AnyRequest, AnyReply, AnyRequest, AnyReply>["on"]
 }
 
-const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): Running | undefined => {
+const make = (hosted: Hosted, { all, resultChangedAt }: ServedSchemas, running: VersionSchema): Running | undefined => {
   const catalog = Catalog.find(running)
   if (catalog === undefined) return undefined
   const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
@@ -67,6 +69,7 @@ const make = (hosted: Hosted, { all }: ServedSchemas, running: VersionSchema): R
       ...catalog.commands.map(callable("command", "write")),
       ...catalog.queries.map(callable("query", "read"))
     ],
+    resultChangedAt,
     // Include the earlier versions. A retry with an old idempotency key gets the stored reply,
     // which may need an earlier version's schema to be decoded.
     on: accessTo([...earlier, running] as unknown as Versions, { allowsPacks: true })
@@ -91,6 +94,7 @@ const runningOf = (hosted: Hosted): Running | undefined => {
  */
 export interface Caller {
   readonly hosted: ReadonlyArray<Hosted>
+  readonly isNewCommand: ((sequenced: Sequenced) => boolean) | undefined
   readonly holder: GuardedNode.Holder | undefined
 }
 

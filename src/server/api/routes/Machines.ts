@@ -84,7 +84,13 @@ const unreadableReply = (): OutcomeUnknown =>
     value: "this number of the session has a reply that the running version can't read; the command may have run"
   })
 
-const propose = Effect.fnUntraced(function*(node: Node, machine: Running, command: AnyRequest, asked: Asked) {
+const propose = Effect.fnUntraced(function*(
+  { isNewCommand }: Caller,
+  node: Node,
+  machine: Running,
+  command: AnyRequest,
+  asked: Asked
+) {
   const [parameter] = Object.keys(asked.query)
   if (parameter !== undefined) return yield* bad(`${parameter}: only for queries, but ${command._tag} is a command`)
   const inSession = yield* parseSession(asked.headers)
@@ -93,6 +99,10 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
   // earlier version may have stored the reply for this very command, and the retry would run it
   // twice. So in that case, report the outcome as unknown instead.
   const mayBeOlder = inSession !== undefined && machine.version > 1
+  // A stored reply of a former type may even decode, to another value. A session's id is the index
+  // of the entry that opened it.
+  const mayBeMisread = inSession !== undefined && inSession.session < (machine.resultChangedAt?.(command._tag) ?? 0)
+    && isNewCommand?.(inSession) === false
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
   const reply = yield* write(node, inSession, (target) =>
     accessOf(machine)(target).propose(command).pipe(
@@ -100,7 +110,7 @@ const propose = Effect.fnUntraced(function*(node: Node, machine: Running, comman
       // A reused sequence number returns the reply of another procedure. `write` reports that.
       Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
     ))
-  return [reply, {}] as const
+  return mayBeMisread ? yield* unreadableReply() : [reply, {}] as const
 })
 
 const ask = (node: Node, machine: Running, query: AnyRequest, asked: Asked) => {
@@ -169,7 +179,7 @@ const run = Effect.fnUntraced(function*(caller: Caller, node: Node, asked: Asked
   if (Result.isFailure(decoded)) return yield* refuse(machine, asked, decoded.failure)
   const payload = decoded.success
   const [reply, staleness] = procedure.kind === "command"
-    ? yield* propose(node, machine, payload, asked)
+    ? yield* propose(caller, node, machine, payload, asked)
     : yield* ask(node, machine, payload, asked)
   return yield* respond(procedure, reply, staleness)
 })

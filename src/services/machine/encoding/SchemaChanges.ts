@@ -47,6 +47,8 @@ class Comparison {
   misread: string | undefined
   lost: string | undefined
   refused: string | undefined
+  /** Describes a member of a union that the reader lacks. It also counts as `lost`. */
+  lostMember: string | undefined
   /** Describes a field that the reader requires and the writer lacks, outside of any union. */
   missing: string | undefined
   /** Like `missing`, but the field may also be within a member of a union. */
@@ -160,7 +162,10 @@ class Comparison {
     for (const { key, node } of written.members) {
       const same = read.members.find((member) => member.key === key)
       if (same !== undefined) this.compare(node, same.node, `${path} { ${key} }`, false)
-      else this.lost ??= `the union ${path} no longer has the member { ${key} }${literalAdvice(key, read)}`
+      else {
+        this.lostMember ??= `the union ${path} no longer has the member { ${key} }${literalAdvice(key, read)}`
+        this.lost ??= this.lostMember
+      }
     }
     this.#unionDepth--
     const order = (union: Union, other: Union) =>
@@ -231,14 +236,38 @@ export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undef
   return comparison.reordered
 }
 
-/** Maps each procedure of a `Machine` to the layout node of its result (`Procedures.ts`). */
-const resultsIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
+/** Maps the `_tag` of each member of a union to the member's node. */
+const membersIn = ({ nodes }: SchemaLayout): ReadonlyMap<string, number> =>
   new Map((nodes[0]?._tag === "Union" ? nodes[0].members : []).flatMap(({ key, node }) => {
-    const member = nodes[node]
     const tag = /^_tag: (.*) \(string\)$/.exec(key)?.[1]
-    const value = member?._tag === "Struct" && member.fields.length === 2 ? member.fields[1] : undefined
-    return tag !== undefined && value?.name === "value" ? [[tag, value.node] as const] : []
+    return tag === undefined ? [] : [[tag, node] as const]
   }))
+
+/** Maps each procedure of a `Machine` to the layout node of its result (`Procedures.ts`). */
+const resultsIn = (layout: SchemaLayout): ReadonlyMap<string, number> =>
+  new Map([...membersIn(layout)].flatMap(([tag, node]) => {
+    const member = layout.nodes[node]
+    const value = member?._tag === "Struct" && member.fields.length === 2 ? member.fields[1] : undefined
+    return value?.name === "value" ? [[tag, value.node] as const] : []
+  }))
+
+export interface MemberChanges extends Pick<Comparison, "lostMember" | "misread"> {
+  readonly tag: string
+  /** True if the reader lacks the whole member. */
+  readonly isGone: boolean
+}
+
+/** Lists the members of a `Machine`'s results that the reader may misread, or read only in part. */
+export const byTag = (from: SchemaLayout, to: SchemaLayout): ReadonlyArray<MemberChanges> => {
+  const read = membersIn(to)
+  return [...membersIn(from)].flatMap(([tag, node]) => {
+    const comparison = new Comparison(from, to)
+    comparison.compare(node, read.get(tag) ?? -1, tag, false)
+    const { lost, lostMember, misread } = comparison
+    const isGone = !read.has(tag)
+    return isGone || (misread ?? lost) !== undefined ? [{ tag, isGone, lostMember, misread }] : []
+  })
+}
 
 /** Returns the procedures that have a result in the layout `from`, but none in `to`. */
 export const unknownProcedures = (from: SchemaLayout, to: SchemaLayout): ReadonlySet<string> => {

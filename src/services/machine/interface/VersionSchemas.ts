@@ -51,6 +51,11 @@ export interface Matched {
 export interface ServedSchemas extends VersionSchemas {
   readonly running: () => number
   /**
+   * Returns the log index at which a procedure's result or errors last changed their type, or 0. A
+   * session that was opened before it may have a reply of the former type (`KeptReplies.ts`).
+   */
+  readonly resultChangedAt?: (procedure: string) => number
+  /**
    * Rewrites a repeated command to match what is stored for its first call (`KeyMatching.ts`).
    * Returns `undefined` if the command needs no change.
    */

@@ -177,7 +177,12 @@ const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMat
       ? matching.match(running.current.definition, command, isOfLaterVersion)
       : undefined
   const hasKeys = chain.some((one) => one.schemas[KeyedCommands.rule]?.keyOf !== undefined)
-  return { ...versionSchemasOf(contractsOf(chain)), running: () => running.number, ...(hasKeys && { matchKey }) }
+  return {
+    ...versionSchemasOf(contractsOf(chain)),
+    running: () => running.number,
+    resultChangedAt: running.replies.changedAt,
+    ...(hasKeys && { matchKey })
+  }
 }
 
 const deliveryOf = (running: RunningVersion, chain: Chain, { recordOf, used }: KeyMatching): Delivery => {

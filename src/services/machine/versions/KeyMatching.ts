@@ -8,13 +8,12 @@ import * as Equal from "effect/Equal"
 import * as Iterable from "effect/Iterable"
 import * as Result from "effect/Result"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
-import { kinds } from "../encoding/plain/Parts.ts"
 import * as Reply from "../encoding/Reply.ts"
 import type { Delivery } from "../interface/NodeHooks.ts"
 import type { Matched, VersionSchemas } from "../interface/VersionSchemas.ts"
 import { departs, fieldsOf, type Filled } from "../keys/FilledFields.ts"
 import { type Candidates, countOmissions, Fingerprints, hashOf } from "../keys/Fingerprints.ts"
-import { rule, tagOf } from "../keys/KeyedCommands.ts"
+import { procedureIn, rule, tagOf } from "../keys/KeyedCommands.ts"
 import type { Kept, KeyTable } from "../keys/KeyTable.ts"
 import type { Contract, Versions } from "../typed/Contract.ts"
 import { unknown } from "../typed/KeyChanges.ts"
@@ -38,20 +37,6 @@ const unmarking = (version: number) => (reply: Uint8Array): Uint8Array => {
 }
 
 const incomparable = (reply: Uint8Array): Uint8Array => Reply.isKeyReused(reply) ? Reply.keyKnown : reply
-
-/**
- * Identifies a command's procedure without decoding it, by the hash of its tag (`plain/Parts.ts`).
- * Returns `undefined` if the command starts with a prefix for a feature level or an idempotency
- * key.
- */
-const procedureIn = (command: Uint8Array): number | undefined => {
-  let at = 0
-  while ((command[at] ?? 0) >= 0x80) at++
-  if (command[0] === 0 || command[at + 2] !== kinds.tagged) return undefined
-  let hash = 0
-  for (let i = at + 3; i < at + 7; i++) hash = hash << 8 | (command[i] ?? 0)
-  return hash
-}
 
 /**
  * Returns the command's generated fields if its caller has supplied none of them. The proof is that

@@ -12,6 +12,7 @@ import * as Tokens from "../../../../src/layers/http/Tokens.ts"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { directory, freePorts } from "../../../cli/titan.ts"
+import { following, release } from "../../../services/machine/versions/counters.ts"
 import { TillLive } from "../../../services/procedures/till.ts"
 import { single } from "../../singleServer.ts"
 import { type Options, request, serve, ShopLive } from "./shop.ts"
@@ -230,6 +231,44 @@ it.live("a session's reply of an earlier version is never reported as not applie
     assert.strictEqual((yield* until(request(`${url}/machines/counter/Total`, {}))).json, 5)
     assert.deepInclude((yield* add(session)).json, { _tag: "OutcomeUnknown", outcome: "unknown" })
   }))
+
+it.live.each([1, 2])(
+  "a session's reply is not misread after version %i has changed its type",
+  (version) =>
+    Effect.gen(function*() {
+      const server = yield* single
+      const url = `${server.peers.n1}/v1`
+      const first = release({ success: Schema.BigInt, result: 49n, hasKey: false })
+      const text = { success: Schema.String, result: "new", hasKey: false }
+      const counter = version === 1 ? release(text) : following(first, text)
+      const close = { connection: "close" }
+      const opened = Effect.map(until(request(`${url}/sessions`, "", close)), ({ json }) => String(json.session))
+      const put = (session: string, key: number) =>
+        request(
+          `${url}/machines/counter/Put`,
+          { key },
+          { ...close, "titan-session": session, "titan-sequence": `${key}` }
+        )
+      const old = yield* Effect.scoped(Effect.gen(function*() {
+        yield* serve({ ...server, machines: { counter: first } })
+        const session = yield* opened
+        assert.strictEqual((yield* until(put(session, 1))).json, "49")
+        yield* request(`${url}/snapshot`, "", close)
+        return session
+      }))
+      for (const key of [2, 3]) {
+        yield* Effect.scoped(Effect.gen(function*() {
+          yield* serve({ ...server, machines: { counter } })
+          yield* until(request(`${url}/machines/counter`, undefined, close), ({ json }) => json.version === version)
+          const fresh = yield* opened
+          assert.strictEqual((yield* until(put(old, key))).json, "new")
+          assert.deepInclude((yield* put(old, 1)).json, { _tag: "OutcomeUnknown", outcome: "unknown" })
+          for (let i = 0; i < 2; i++) assert.strictEqual((yield* put(fresh, key)).json, "new")
+          yield* request(`${url}/snapshot`, "", close)
+        }))
+      }
+    })
+)
 
 it.live("each of three servers answers with the rights of the caller's token", () =>
   Effect.gen(function*() {

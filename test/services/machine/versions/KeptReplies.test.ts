@@ -1,0 +1,131 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { int32 } from "effect/encoding/SchemaBinary"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { copyOf } from "../../../fixtures/replay.ts"
+import { open } from "../../../layers/recordedCluster.ts"
+import { quietly } from "../../../layers/storageDirectory.ts"
+import { run } from "../requests/programs.ts"
+import { following, put, type Release, release, type Shape } from "./counters.ts"
+
+const { BigInt: Big, Int, NullOr, optional, String: Text, Struct, TaggedStruct, Union } = Schema
+
+const big: Shape = { success: Big, result: 49n }
+const text: Shape = { success: Text, result: "new" }
+const Late = TaggedStruct("Late", { by: Big })
+const late: Shape = { success: Big, error: Late, failure: { _tag: "Late", by: 49n } }
+
+const receipt = (fields: Schema.Struct.Fields, values: object = {}): Shape => ({
+  success: Struct({ id: Int, ...fields as {} }),
+  result: { id: 7, ...values }
+})
+
+/** Starts a server with `first`, and stores the key 1. Each deployment begins with a snapshot. */
+const begin = Effect.fnUntraced(function*(first: Release) {
+  const cluster = yield* TestCluster.make({ size: 1, seed: 1, machines: { counter: first } })
+  const call = (live: Release, key = 1) => run(Effect.match(put(live, cluster.client, key), {
+    onSuccess: (value) => value,
+    onFailure: (error) => error
+  }))
+  const restart = (counter: Release) => run(cluster.restartWith("n1", { machines: { counter } }))
+  const deploy = (counter: Release) => Effect.andThen(run(cluster.node("n1").takeSnapshot), restart(counter))
+  const refusalOf = (counter: Release) => Effect.map(Effect.exit(deploy(counter)), String)
+  return { call, deploy, refusalOf, restart, reply: yield* call(first) }
+})
+
+const misread = /would misread the replies that version 1 has stored under the idempotency keys of Put/
+
+describe("a release without a new version", () => {
+  it.effect.each<[string, Shape, Shape]>([
+    ["a result", big, text],
+    ["a fixed width", { success: NullOr(int32), result: 1000 }, { success: NullOr(Int) }],
+    ["an optional field", receipt({ fee: optional(Big) }, { fee: 49n }), receipt({ fee: optional(Text) })],
+    ["an error", late, { success: Big, error: TaggedStruct("Late", { by: Text }) }]
+  ])(
+    "is refused if it changes the type of %s, and the former one still starts",
+    ([, before, after]) =>
+      Effect.gen(function*() {
+        const { call, refusalOf, reply, restart } = yield* begin(release(before))
+        assert.match(yield* refusalOf(release(after)), misread)
+        yield* restart(release(before))
+        assert.deepStrictEqual(yield* call(release(before)), reply)
+      })
+  )
+
+  it.effect.each<[string, Shape, Shape]>([
+    ["an optional field", receipt({}), receipt({ fee: optional(Big) })],
+    ["a first error", big, { ...big, error: Late }],
+    ["a further error", late, { ...late, error: Union([Late, TaggedStruct("Closed", {})]) }],
+    ["a literal", { success: Schema.Literal("a"), result: "a" }, { success: Schema.Literals(["a", "b"]) }],
+    ["a procedure", big, { ...big, other: Text }],
+    ["another type where no reply is stored", { ...big, other: Big }, { ...big, other: Text }]
+  ])("may add %s, and be rolled back", ([, before, after]) =>
+    Effect.gen(function*() {
+      const { call, deploy, reply } = yield* begin(release(before))
+      for (const live of [release(after), release(before)]) {
+        yield* deploy(live)
+        assert.deepStrictEqual(yield* call(live), reply)
+      }
+    }))
+
+  it.effect("fails only the repeated call if its reply doesn't decode, also after further restarts", () =>
+    Effect.gen(function*() {
+      const { call, deploy } = yield* begin(release({ success: NullOr(Big), result: 49n }))
+      const next = release({ success: NullOr(Text), result: "new" })
+      for (const key of [2, 3]) {
+        yield* deploy(next)
+        assert.match(String(yield* call(next)), /unknown: the command has run/)
+        assert.strictEqual(yield* call(next, key), "new")
+      }
+    }))
+
+  it.effect("may change a type once the keys have expired", () =>
+    Effect.gen(function*() {
+      const { call, deploy } = yield* begin(release({ ...big, options: { keepKeys: "10 seconds" } }))
+      yield* TestClock.adjust("30 seconds")
+      yield* deploy(release(text))
+      assert.strictEqual(yield* call(release(text)), "new")
+    }))
+
+  it.effect.each([49n, undefined])(
+    "may bring a field back with another type only if no reply has it: %s",
+    (fee) =>
+      Effect.gen(function*() {
+        const { call, deploy, refusalOf } = yield* begin(release(receipt({ fee: optional(Big) }, { fee })))
+        yield* deploy(release(receipt({})))
+        assert.deepStrictEqual(yield* call(release(receipt({}))), { id: 7 })
+        const refusal = yield* refusalOf(release(receipt({ fee: optional(Text) })))
+        assert.strictEqual(misread.test(refusal), fee !== undefined)
+      })
+  )
+
+  it.effect("is refused if it brings a removed procedure back with another result", () =>
+    Effect.gen(function*() {
+      const { deploy, refusalOf } = yield* begin(release(big))
+      yield* deploy(release({ ...big, tag: "Post", options: { dropKeys: ["Put"] } }))
+      assert.match(yield* refusalOf(release({ ...text, options: { dropKeys: ["Post"] } })), misread)
+    }))
+})
+
+it.effect("the next version may change a result, but not that of the version before it", () =>
+  Effect.gen(function*() {
+    const { call, deploy, refusalOf } = yield* begin(release(big))
+    const both = following(release(big), text)
+    yield* deploy(both)
+    yield* TestClock.adjust("5 seconds")
+    yield* deploy(both)
+    assert.strictEqual(yield* call(both, 2), "new")
+    assert.match(String(yield* call(both)), /unknown: the command has run/)
+    assert.match(yield* refusalOf(following(release(text), text)), misread)
+  }))
+
+it.live("a machine that runs alone reads the layout of its result from the fixture results-1", () =>
+  Effect.gen(function*() {
+    const directory = yield* copyOf("results-1")
+    assert.match((yield* Effect.flip(open(directory, () => release(text).layer))).message, misread)
+    const live = release({ success: Big, result: 0n })
+    const { client } = yield* open(directory, () => live.layer)
+    assert.strictEqual(yield* put(live, client, 1, true), 49n)
+  }).pipe(quietly))
