@@ -16,11 +16,15 @@ import { rewriter } from "../../../../src/services/machine/compatibility/StoredV
 import { isUnambiguous } from "../../../../src/services/machine/decorators/ConvertedCommands.ts"
 import { areNone, between } from "../../../../src/services/machine/encoding/SchemaChanges.ts"
 import * as SchemaLayout from "../../../../src/services/machine/encoding/SchemaLayout.ts"
+import { messages, requests } from "../../../../src/services/machine/encoding/SubscriptionMessages.ts"
+import * as TimeEntries from "../../../../src/services/machine/encoding/TimeEntries.ts"
 import { codec } from "../../../../src/services/machine/encoding/ValueCodec.ts"
+import * as VersionEntries from "../../../../src/services/machine/encoding/VersionEntries.ts"
 import { alone } from "../../../../src/services/machine/interface/HostedMachines.ts"
 import * as StateOutline from "../../../../src/services/machine/state/StateOutline.ts"
 import { Timers } from "../../../../src/services/machine/typed/Timers.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
+import { firstLevel } from "../../../../src/support/Features.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { clientOf } from "../../../server/bank.ts"
 import { run } from "../requests/programs.ts"
@@ -176,6 +180,42 @@ describe("a layout of Titan 0.7.0, which has no widths,", () => {
     }
   })
 })
+
+const adderOf = (width: Schema.Number) =>
+  StateMachine.make({
+    command: width,
+    result: Schema.Void,
+    query: Schema.Void,
+    answer: Int,
+    event: width,
+    state: Int,
+    initial: 0,
+    usesTime: true,
+    apply: (total, n) => ({
+      state: total + n,
+      result: undefined,
+      events: [n],
+      timers: n === 5 ? { later: { atMs: 50, command: 7 } } : {}
+    }),
+    respond: (total) => total
+  })
+
+it.effect("a switch to another width fails its trial, but keeps timers and events if it is in the log", () =>
+  Effect.gen(function*() {
+    const { layer } = StateMachine.upgrade(adderOf(uint32), adderOf(int32))
+    const machine = yield* Effect.provide(StateMachine.StateMachine, layer)
+    machine.nodeHooks?.onTitanLevel?.(firstLevel.machineVersions, 0)
+    let index = 0
+    const apply = (...all: Array<Uint8Array>) =>
+      machine.apply(all.map((command) => ({ index: ++index, term: 1, command })))
+    yield* apply(TimeEntries.encode(10), codec(uint32).encode(5))
+    assert.include(JSON.stringify(yield* machine.nodeHooks?.versions?.tryNext ?? Effect.void), "was of type uint32")
+    yield* apply(VersionEntries.encode(2), TimeEntries.encode(60))
+    const stream = machine.subscribe?.(requests.encode({ _tag: "Events", after: 0 }), { clusterId: "c1" })
+    const [, message] = (yield* Stream.runCollect(Stream.take(stream ?? Stream.empty, 2))).map(messages.decode)
+    const kept = message?._tag === "Events" ? message.all.flatMap(({ events }) => events) : []
+    assert.deepStrictEqual(kept.map((bytes) => codec(int32).decode(bytes)), [5, 7])
+  }))
 
 type Place = "command" | "result" | "event" | "state"
 

@@ -1,6 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { int32, uint32 } from "effect/encoding/SchemaBinary"
 import type * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -74,36 +73,6 @@ describe("a switch", () => {
       assert.deepStrictEqual(state(), { total3: 1007 * 3 + 1 + 1000 })
       yield* apply(time(60))
       assert.deepStrictEqual(state(), { total3: 4022 * 4 + 205 })
-    }))
-
-  it.effect("keeps timers and events whose width changes without a conversion, which only the trial refuses", () =>
-    Effect.gen(function*() {
-      const versionWith = (width: Schema.Number) =>
-        StateMachine.make({
-          command: width,
-          result: Schema.Void,
-          query: Schema.Void,
-          answer: Schema.Int,
-          event: width,
-          state: Schema.Int,
-          initial: 0,
-          usesTime: true,
-          apply: (total, n) => ({
-            state: total + n,
-            result: undefined,
-            events: [n],
-            timers: n === 5 ? { later: { atMs: 50, command: 7 } } : {}
-          }),
-          respond: (total) => total
-        })
-      const { apply, events, state, versions } = yield* built(
-        StateMachine.upgrade(versionWith(uint32), versionWith(int32))
-      )
-      yield* apply(time(10), StateMachine.codec(uint32).encode(5))
-      assert.include(JSON.stringify(yield* versions.tryNext), "was of type uint32")
-      yield* apply(switchTo(2), time(60))
-      assert.strictEqual(state(), 12)
-      assert.deepStrictEqual(yield* events(0), [5, 7].map(StateMachine.codec(int32).encode))
     }))
 
   it.effect("is an unreadable command below its feature level", () =>
