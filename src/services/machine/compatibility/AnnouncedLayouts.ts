@@ -17,7 +17,7 @@ import * as CheckPlaces from "../encoding/CheckPlaces.ts"
 import * as FixedWidths from "../encoding/FixedWidths.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { KeyRecord } from "../encoding/KeyEntries.ts"
-import { SchemaLayout } from "../encoding/SchemaLayout.ts"
+import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { hostedBy } from "../interface/HostedMachines.ts"
 import type { Service } from "../interface/MachineService.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
@@ -48,7 +48,9 @@ const Checks = Schema.Struct({
   effect: Schema.String,
   places: Places,
   /** The fixed widths in results and events. Titan 0.7.0 doesn't announce them. */
-  widths: Schema.optionalKey(Places)
+  widths: Schema.optionalKey(Places),
+  /** The layout of results. Titan 0.7.0 doesn't announce it. */
+  result: Schema.optionalKey(SchemaLayout)
 })
 
 const checksJson = jsonBytes(Checks)
@@ -100,6 +102,9 @@ export const widthsOf = (hosted: Hosted, version: number): CheckPlaces.CheckPlac
   return Object.fromEntries(Object.entries(places).filter(([, widths]) => widths.length > 0))
 }
 
+export const resultOf = (hosted: Hosted, version: number): SchemaLayout =>
+  describe(schemasOf(hosted, version)?.result ?? Schema.Never)
+
 export const isWrapped = ({ machine }: Hosted): boolean => machine.format?.checks?.seesClientBytes === false
 
 /**
@@ -120,7 +125,8 @@ export const keysName = (name: string, { marks, version }: KeyRecord): string =>
 const namesOfChecks = (hosted: Hosted): ReadonlyArray<string> =>
   (hosted.machine.nodeHooks?.versionSchemas?.all ?? []).map(({ version }) => {
     const places = placesOf(hosted, version) ?? {}
-    const checks = { effect: Version.getCurrentVersion(), places, widths: widthsOf(hosted, version) }
+    const widths = widthsOf(hosted, version)
+    const checks = { effect: Version.getCurrentVersion(), places, widths, result: resultOf(hosted, version) }
     return checksPrefixOf(hosted.name, version) + pack(checksJson.encode(checks))
   })
 

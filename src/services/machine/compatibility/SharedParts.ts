@@ -5,7 +5,7 @@
  */
 import * as Version from "effect/Version"
 import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
-import { between } from "../encoding/SchemaChanges.ts"
+import { between, skippedMember } from "../encoding/SchemaChanges.ts"
 import { behindWrapper, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
 import * as AnnouncedLayouts from "./AnnouncedLayouts.ts"
@@ -119,8 +119,16 @@ const changedWidth = (theirs: CheckPlaces, own: CheckPlaces, shared: ReadonlyArr
   return path && `${path} has ${widthInWords(theirs[path])} there, and ${widthInWords(own[path])} here`
 }
 
-const misreading = (theirs: SchemaLayout, own: SchemaLayout): string | undefined =>
-  between(theirs, own, "command").misread ?? between(own, theirs, "command").misread
+const misreading = (theirs: SchemaLayout, own: SchemaLayout, name = "command"): string | undefined =>
+  between(theirs, own, name).misread ?? between(own, theirs, name).misread
+
+/**
+ * Describes a result whose type differs. Each server keeps the replies of sessions in its own
+ * program's form, so after its next restart, a repeated call could get another value.
+ */
+const changedResult = (theirs: SchemaLayout, own: SchemaLayout): string | undefined =>
+  // An optional field is a union, so another type shows as a member that each side lacks.
+  misreading(theirs, own, "result") ?? (skippedMember(own, theirs, "result") && skippedMember(theirs, own, "result"))
 
 /**
  * Returns true if the command schema that is recorded for the log has other types or checks than
@@ -151,6 +159,8 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
   const shared = Object.keys(places ?? {}).filter((path) => checks?.places[path] !== undefined)
   const width = checks?.widths && changedWidth(checks.widths, AnnouncedLayouts.widthsOf(hosted, version), shared)
   if (width !== undefined) return { _tag: "Changed", change: width, isCertain: true }
+  const result = checks?.result && changedResult(checks.result, AnnouncedLayouts.resultOf(hosted, version))
+  if (result !== undefined) return { _tag: "Changed", change: result, isCertain: true }
   const isCertain = checks === undefined || checks.effect === Version.getCurrentVersion()
   const furtherLevels = (machine.levels?.supported ?? 0) - levels
   if (furtherLevels !== 0) {

@@ -49,6 +49,8 @@ class Comparison {
   refused: string | undefined
   /** Describes a member of a union that the reader lacks. It also counts as `lost`. */
   lostMember: string | undefined
+  /** Like `lostMember`, but in an optional field or a record, where decoding skips the value. */
+  skippedMember: string | undefined
   /** Describes a field that the reader requires and the writer lacks, outside of any union. */
   missing: string | undefined
   /** Like `missing`, but the field may also be within a member of a union. */
@@ -110,6 +112,14 @@ class Comparison {
     else if (written._tag !== "Literals") this.refused ??= `${path} now accepts only ${read.values.join(", ")}`
   }
 
+  #noteSkipped(from: number, to: number, path: string): void {
+    const written = this.#from.nodes[from]
+    const read = this.#to.nodes[to]
+    if (written?._tag !== "Union" || read?._tag !== "Union") return
+    const gone = written.members.find(({ key }) => key !== "nothing" && read.members.every((one) => one.key !== key))
+    if (gone !== undefined) this.skippedMember ??= `the union ${path} no longer has the member { ${gone.key} }`
+  }
+
   #structs(written: Struct, read: Struct, path: string): void {
     for (const field of written.fields) {
       const same = read.fields.find(({ id }) => id === field.id)
@@ -119,6 +129,7 @@ class Comparison {
         continue
       }
       if (field.isOptional && !same.isOptional) this.refused ??= `${place} is now required`
+      if (same.isOptional) this.#noteSkipped(field.node, same.node, place)
       this.compare(field.node, same.node, place, true)
     }
     const added = read.fields.filter(({ id }) => written.fields.every((field) => field.id !== id))
@@ -134,6 +145,7 @@ class Comparison {
       const same = read.rest[i]
       if (same === undefined) return
       if (same.key !== key) this.refused ??= `the keys of ${path} have another type`
+      this.#noteSkipped(node, same.node, `${path}[…]`)
       this.compare(node, same.node, `${path}[…]`, false)
     })
   }
@@ -234,6 +246,13 @@ export const reordering = (from: SchemaLayout, to: SchemaLayout): string | undef
   const comparison = new Comparison(from, to)
   comparison.compare(0, 0, "state", false)
   return comparison.reordered
+}
+
+/** Describes a member of a union that the reader lacks, and would read as an absent value. */
+export const skippedMember = (from: SchemaLayout, to: SchemaLayout, name: string): string | undefined => {
+  const comparison = new Comparison(from, to)
+  comparison.compare(0, 0, name, false)
+  return comparison.skippedMember
 }
 
 /** Maps the `_tag` of each member of a union to the member's node. */

@@ -60,7 +60,7 @@ export class UnknownParts {
   readonly #from: SchemaLayout
   readonly #to: SchemaLayout
   readonly #covered = new Map<number, boolean>()
-  #isPruning = false
+  #pruning: "Undefined" | "All" | undefined
 
   /**
    * The caller must check first that `to` doesn't misread the values of `from`, because this class
@@ -83,13 +83,14 @@ export class UnknownParts {
   /**
    * Deletes the optional fields of a decoded command that are `undefined` and that `to` lacks. An
    * `undefined` field that `to` knows stays, because a handler may take it as "clear this value".
+   * With `All`, it deletes every field that `to` lacks.
    */
-  prune(command: unknown): void {
-    this.#isPruning = true
+  prune(command: unknown, fields: "Undefined" | "All" = "Undefined"): void {
+    this.#pruning = fields
     try {
       this.#walk(0, 0, command)
     } finally {
-      this.#isPruning = false
+      this.#pruning = undefined
     }
   }
 
@@ -125,7 +126,8 @@ export class UnknownParts {
       const field = written.fields.find(({ name }) => name === key)
       if (field !== undefined) {
         const same = read.fields.find(({ id }) => id === field.id)
-        const isPruned = this.#isPruning && same === undefined && field.isOptional && value[key] === undefined
+        const isUndefined = field.isOptional && value[key] === undefined
+        const isPruned = same === undefined && (this.#pruning === "All" || (this.#pruning !== undefined && isUndefined))
         if (isPruned && Reflect.deleteProperty(value, key)) return undefined
         return below(`.${key}`, this.#within(field.node, same?.node, value[key]))
       }

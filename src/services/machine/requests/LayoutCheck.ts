@@ -10,6 +10,7 @@ import * as CommandLevels from "../compatibility/CommandLevels.ts"
 import * as UndefinedFields from "../compatibility/UndefinedFields.ts"
 import { isKeyed } from "../encoding/KeyEntries.ts"
 import * as Reply from "../encoding/Reply.ts"
+import * as ReplyLosses from "../encoding/ReplyLosses.ts"
 import * as SchemaChanges from "../encoding/SchemaChanges.ts"
 import { describe, partFor, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import { messages, type Request } from "../encoding/SubscriptionMessages.ts"
@@ -75,16 +76,25 @@ const checkOf = (
   }
 }
 
+/** Returns a check for replies that decode without a value, because the client lacks its type. */
+const skipCheck = ({ from, name, to }: Direction): Check | undefined => {
+  const problem = SchemaChanges.skippedMember(from, to, name)
+  if (problem === undefined) return undefined
+  const lossOf = ReplyLosses.finder(from, to)
+  return (bytes) => (lossOf(bytes) ?? "Value") === "Value" ? problem : undefined
+}
+
 const replyCheck = (replies: Direction): Check | undefined => {
   const changes = SchemaChanges.between(replies.from, replies.to, replies.name)
   if (SchemaChanges.areNone(changes)) return undefined
   const check = checkOf(replies, misread, false)
+  const ofSkipped = skipCheck(replies)
   const { decode } = replies.maker.codec(replies.schema)
   return (bytes) => {
     const problem = check?.(bytes)
     try {
       if (problem === undefined) decode(bytes)
-      return problem
+      return problem ?? ofSkipped?.(bytes)
     } catch (cause) {
       return `the client's schema refuses the ${replies.name}: ${Reply.describe(cause)}`
     }

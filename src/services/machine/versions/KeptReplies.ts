@@ -12,11 +12,10 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { refused } from "../compatibility/StateRestoring.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
-import * as LayoutSchema from "../encoding/LayoutSchema.ts"
 import type { Part } from "../encoding/ReducerContent.ts"
+import * as ReplyLosses from "../encoding/ReplyLosses.ts"
 import { byTag, type MemberChanges } from "../encoding/SchemaChanges.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
-import { UnknownParts } from "../encoding/UnknownParts.ts"
 import { codec } from "../encoding/ValueCodec.ts"
 import { procedureIn, rule } from "../keys/KeyedCommands.ts"
 import type { KeyTable } from "../keys/KeyTable.ts"
@@ -55,21 +54,6 @@ const refusal = (tag: string, version: number, change: string): Error =>
   )
 
 /**
- * Returns a function that tells whether a reply has a part that `present` lacks. That function
- * returns false for a reply that `written` can't have written.
- */
-const lossTest = (written: SchemaLayout, present: SchemaLayout): (bytes: Uint8Array) => boolean => {
-  const { decode } = codec(LayoutSchema.of(written))
-  const parts = new UnknownParts(written, present)
-  return (bytes) => {
-    const value = Result.getOrUndefined(Result.try(() => decode(bytes)))
-    if (value === undefined) return false
-    parts.prune(value)
-    return parts.find(value) !== undefined
-  }
-}
-
-/**
  * Throws if `own` would misread a reply that `writer` has left in `keys`. Returns the tags of the
  * replies that have a part which `own` lacks, as after the rollback of an addition.
  */
@@ -78,7 +62,7 @@ function* checking(writer: Writer, own: Definition, keys: KeyTable): SlicedWork.
   const changed = byTag(writer.result, present).filter(({ tag }) => writer.tags?.includes(tag) ?? true)
   if (changed.length === 0) return []
   const byHash = new Map(changed.map((changes) => [hashOf(changes.tag), changes]))
-  const hasLoss = lossTest(writer.result, present)
+  const lossOf = ReplyLosses.finder(writer.result, present)
   const isRead = (bytes: Uint8Array): boolean => Result.isSuccess(Result.try(() => own.codecs.result.decode(bytes)))
   const partial = new Set<string>()
   const pace = new SlicedWork.Pace()
@@ -89,10 +73,11 @@ function* checking(writer: Writer, own: Definition, keys: KeyTable): SlicedWork.
     if (changes === undefined) continue
     const { lostMember, misread, tag } = changes
     if (misread !== undefined) throw refusal(tag, version, misread)
-    if (!hasLoss(bytes)) continue
+    const loss = lossOf(bytes) ?? "None"
+    if (loss === "None") continue
     // SchemaBinary reads an unknown member of a union as absent if its field is optional. Elsewhere
     // decoding fails, so that only the repeated call is refused.
-    if (lostMember !== undefined && isRead(bytes)) throw refusal(tag, version, lostMember)
+    if (loss === "Value" && lostMember !== undefined && isRead(bytes)) throw refusal(tag, version, lostMember)
     partial.add(tag)
   }
   return [...partial]

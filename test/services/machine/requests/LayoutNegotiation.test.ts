@@ -62,6 +62,21 @@ describe.each([{ name: undefined }, { name: "echo" }])("a client of the machine 
       assert.deepStrictEqual(yield* run(propose(ada)), ada)
     }))
 
+  it.effect.each([
+    { place: "an optional field", of: (by: AnySchema) => Schema.Struct({ by: Schema.optional(by) }) },
+    { place: "a record", of: (by: AnySchema) => Schema.Record(Schema.String, by) }
+  ])("gets no reply that would lose an unknown member of a union in $place", ({ of }) =>
+    Effect.gen(function*() {
+      const known = [Schema.String, Schema.Null]
+      const wide = Schema.Struct({ paid: of(Schema.Union([...known, Schema.Int])), note: Schema.optional(Text) })
+      const narrow = Schema.Struct({ paid: of(Schema.Union(known)) })
+      const { client } = yield* serving(echo(wide), name)
+      const { propose, read } = echo(wide, { result: narrow, answer: narrow }).on(client, name)
+      assert.deepStrictEqual(yield* run(read({ paid: { by: "card" }, note: ada })), { paid: { by: "card" } })
+      assert.deepInclude(yield* refusalOf(read({ paid: { by: 7 } })), unreadable)
+      assert.deepInclude(yield* refusalOf(propose({ paid: { by: 7 } })), { _tag: "OutcomeUnknown" })
+    }))
+
   it.effect("is refused only for the procedure whose result lacks a field", () =>
     Effect.gen(function*() {
       const procedures = (value: AnySchema): AnySchema =>

@@ -70,6 +70,23 @@ describe("a release without a new version", () => {
       }
     }))
 
+  it.effect("may lose a member of a union if the replies have only lost a field", () =>
+    Effect.gen(function*() {
+      const wide = receipt({ fee: optional(Big), note: optional(NullOr(Text)) }, { fee: 49n })
+      const narrow = release(receipt({ note: optional(Text) }))
+      const { call, deploy } = yield* begin(release(wide))
+      yield* deploy(narrow)
+      assert.deepStrictEqual(yield* call(narrow), { id: 7 })
+    }))
+
+  it.effect("may lose a procedure beside a union that no layout describes in full", () =>
+    Effect.gen(function*() {
+      const members = ["a", "b"].map((name) => Struct({ kind: Schema.UniqueSymbol(Symbol.for(name)) }))
+      const { call, deploy } = yield* begin(release({ ...big, other: Union(members) }))
+      yield* deploy(release({ ...big, options: { dropKeys: ["Other"] } }))
+      assert.strictEqual(yield* call(release(big)), 49n)
+    }))
+
   it.effect("fails only the repeated call if its reply doesn't decode, also after further restarts", () =>
     Effect.gen(function*() {
       const { call, deploy } = yield* begin(release({ success: NullOr(Big), result: 49n }))
@@ -108,6 +125,23 @@ describe("a release without a new version", () => {
       assert.match(yield* refusalOf(release({ ...text, options: { dropKeys: ["Post"] } })), misread)
     }))
 })
+
+it.effect.each<[string, Shape, Shape]>([
+  ["a result", big, text],
+  ["an optional field", receipt({ fee: optional(Big) }), receipt({ fee: optional(Text) })]
+])(
+  "a server doesn't start beside servers that have another type for %s",
+  ([, before, after]) =>
+    Effect.gen(function*() {
+      const machines = (shape: Shape) => ({ machines: { counter: release({ ...shape, hasKey: false }) } })
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...machines(before) })
+      yield* run(put(machines(before).machines.counter, cluster.client, 1))
+      yield* TestClock.adjust("1 second")
+      const { message } = yield* Effect.flip(cluster.restartWith("n1", machines(after)))
+      assert.match(message, /n2 runs version 1 .* another schema: .*result { _tag: Put .*bigint/)
+      yield* cluster.restartWith("n1", machines({ ...before, error: Late, other: Text }))
+    })
+)
 
 it.effect("the next version may change a result, but not that of the version before it", () =>
   Effect.gen(function*() {
