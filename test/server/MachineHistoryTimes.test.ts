@@ -177,6 +177,21 @@ it.effect.each([false, true])(
     )
 )
 
+it.effect("a stop gives up its last snapshot if the archive doesn't answer", () =>
+  inCluster(
+    { machines: { bank: First } },
+    Effect.fnUntraced(function*({ cluster, faults, requests, stop }) {
+      const bank = yield* clientOf(Bank, cluster.client)
+      yield* Effect.andThen(bank.Add({ id: "last", cents: 1 }), pause)
+      faults.delayMsMax = 2 ** 30
+      requests.length = 0
+      const stopping = yield* Effect.forkChild(stop("n1"))
+      yield* pause
+      assert.deepStrictEqual(requests, ["n1 put"])
+      assert.strictEqual(stopping.pollUnsafe()?._tag, "Success")
+    })
+  ))
+
 describe("the state at a moment is refused", () => {
   const Tally = Machine.make("tally", {
     commands: [Rpc.make("Add", { success: Schema.Int })],
