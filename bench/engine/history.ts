@@ -20,7 +20,7 @@ interface Options {
 }
 
 const steps = 10
-const titles = ["transfers", "per second", "CPU, µs", "backlog", "copied/s", "heap, MB", "resident, MB"]
+const titles = ["transfers", "per second", "CPU, µs", "backlog", "copied/s", "heap, MB", "without log", "resident, MB"]
 const width = 14
 
 /** Includes the child processes, in which the servers run slow statements. */
@@ -49,6 +49,7 @@ const step = Effect.fnUntraced(function*({ askEach, pids }: Cluster, from: numbe
     backlog: Math.max(...tallies.map(({ backlog }) => backlog)),
     copiedPerSecond: last === undefined || last.rest === 0 ? NaN : 1000 * last.rest / last.restMs,
     heapMegabytes: Math.max(...memories.map(({ heapBytes }) => heapBytes)) / 1e6,
+    compactedMegabytes: Math.max(...memories.map(({ compactedBytes }) => compactedBytes)) / 1e6,
     residentMegabytes: Math.max(...memories.map(({ residentBytes }) => residentBytes)) / 1e6
   }
   yield* Console.log(Object.values(figures).map((figure) => cell(figure, width)).join(""))

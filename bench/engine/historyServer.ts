@@ -33,6 +33,8 @@ export interface Tally {
 
 export interface Memory {
   readonly heapBytes: number
+  /** The heap after a snapshot, which removes most of the log from it. */
+  readonly compactedBytes: number
   readonly residentBytes: number
 }
 
@@ -101,7 +103,10 @@ const answer = Effect.fnUntraced(function*(request: Request) {
     case "memory": {
       globalThis.gc?.()
       const { heapUsed, rss } = process.memoryUsage()
-      return { heapBytes: heapUsed, residentBytes: rss } satisfies Memory
+      yield* (yield* RaftNode.RaftNode).takeSnapshot
+      globalThis.gc?.()
+      const compactedBytes = process.memoryUsage().heapUsed
+      return { heapBytes: heapUsed, compactedBytes, residentBytes: rss } satisfies Memory
     }
   }
 })
