@@ -1,6 +1,8 @@
 /**
  * Bundles every public module, and a program that runs a server and a client, and runs the bundles
  * where no packages are installed. Also runs the published bundle of `titan-raft/promise`.
+ *
+ * @module-tag long/package
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

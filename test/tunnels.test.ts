@@ -1,7 +1,7 @@
 /**
  * A tunnel leads to one cluster, while another one answers at the URL of its leader.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"

@@ -1,7 +1,7 @@
 /**
  * Calls `examples/wallet` from a page.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

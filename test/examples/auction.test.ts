@@ -1,7 +1,7 @@
 /**
  * Runs a copy of `examples/auction` outside the repository, and checks its login.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Runs one list of scenarios against real servers and test clusters.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { DatabaseError } from "../../src/features/sql/client/DatabaseError.ts"

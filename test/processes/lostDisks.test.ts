@@ -1,7 +1,7 @@
 /**
  * Tests a cluster of real processes after one of them has lost its data directory.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

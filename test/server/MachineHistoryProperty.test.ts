@@ -1,4 +1,8 @@
-/** Compares replays with the results that clients saw under faults. */
+/**
+ * Compares replays with the results that clients saw under faults.
+ *
+ * @module-tag long/seeds
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"

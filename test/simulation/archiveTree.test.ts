@@ -1,4 +1,8 @@
-/** Grows a tree of clusters by restores, copies and empty restarts, all with one archive. */
+/**
+ * Grows a tree of clusters by restores, copies and empty restarts, all with one archive.
+ *
+ * @module-tag long/seeds
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -1,5 +1,7 @@
 /**
  * Runs programs that use locks, jobs and other features on simulated clusters.
+ *
+ * @module-tag long/seeds
  */
 import { assert, describe, it } from "@effect/vitest"
 import { describeWith } from "../tools/describeWith.ts"

@@ -1,4 +1,8 @@
-/** Each aimed fault of `Simulation.checkService` hits its target, and the report says so. */
+/**
+ * Each aimed fault of `Simulation.checkService` hits its target, and the report says so.
+ *
+ * @module-tag long/seeds
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,5 +1,7 @@
 /**
  * Checks small services, with and without bugs, with `Simulation.checkService`.
+ *
+ * @module-tag long/seeds
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"

@@ -1,7 +1,7 @@
 /**
  * Compares generated workflows on Titan with their plain runs. `main.ts` tries more seeds.
  *
- * @module-tag slow
+ * @module-tag long/seeds
  */
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"

@@ -2,7 +2,7 @@
  * No number repeats or falls after `titan snapshot restore` and `titan recover`, with real servers
  * in this process.
  *
- * @module-tag slow
+ * @module-tag long/cli
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Runs commands for jobs, as processes on one machine.
  *
- * @module-tag slow
+ * @module-tag long/cli
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

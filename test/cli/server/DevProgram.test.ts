@@ -1,4 +1,4 @@
-/** @module-tag slow */
+/** @module-tag long/cli */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execSync } from "node:child_process"

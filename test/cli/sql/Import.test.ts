@@ -1,4 +1,8 @@
-/** Tests imports, and the exports that return their files. */
+/**
+ * Tests imports, and the exports that return their files.
+ *
+ * @module-tag long/cli
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { readdirSync, readFileSync, writeFileSync } from "node:fs"

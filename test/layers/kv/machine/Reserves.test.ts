@@ -1,4 +1,8 @@
-/** Queues in a full quota or a full store, in simulated time. */
+/**
+ * Queues in a full quota or a full store, in simulated time.
+ *
+ * @module-tag long/limits
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
