@@ -51,7 +51,7 @@ it.effect("no account is overdrawn under random faults and deployments", () =>
   Simulation.check(WalletLive, {
     invariant: ({ accounts }) => Table.every(accounts, ({ balance }) => balance >= 0)
   }, {
-    firstSeed: 2,
+    firstSeed: 13,
     seeds: 1,
     previous: { machine: EarlierLive },
     // Clients of versions 1 and 2 have no keys, so their callers must not repeat these calls.
