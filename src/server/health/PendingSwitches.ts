@@ -13,7 +13,7 @@ export interface Switch {
   readonly running: number
   /** The members that lack the next version, are out of reach, or hold upgrades. */
   readonly waitsFor: ReadonlyArray<string>
-  /** Those of `waitsFor` that hold upgrades. */
+  /** The members in `waitsFor` that hold upgrades. */
   readonly holders: ReadonlyArray<string>
   /** The reason why the switch was called off, unless the leader is about to try again. */
   readonly failure: string | undefined

@@ -220,8 +220,8 @@ export const isUnchanged = (stored: SchemaLayout, present: SchemaLayout): boolea
 
 /**
  * Returns a reason to refuse a stored value if it gets shorter when it is read and written again.
- * That happens after a number has lost its fixed width, which `between` can't see if the stored
- * layout records no widths.
+ * A value gets shorter if the program has removed a number's fixed width. `between` misses that
+ * change if the stored layout records no widths.
  */
 export const unrecordedWidth = (stored: SchemaLayout, present: SchemaLayout): string | undefined =>
   FixedWidths.areInDoubt(stored) && !isUnchanged(stored, present)

@@ -143,7 +143,7 @@ it.effect.each<[string, Shape, Shape]>([
     })
 )
 
-it.effect("the next version may change a result, but not that of the version before it", () =>
+it.effect("a release may change a result in a new version, but not in an earlier one", () =>
   Effect.gen(function*() {
     const { call, deploy, refusalOf } = yield* begin(release(big))
     const both = following(release(big), text)
