@@ -30,7 +30,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "machines",
     bug: "a server with an edited check starts beside the others",
     file: "src/services/node/upgrades/DeploymentCheck.ts",
-    find: "if (isAgreed && isEdited) return",
+    find: "if (isAgreed && !isRight) return",
     replace: "if (false) return",
     ...ofParts,
     property: /refuses an edited field/

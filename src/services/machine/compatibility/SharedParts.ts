@@ -131,14 +131,19 @@ const changedResult = (theirs: SchemaLayout, own: SchemaLayout): string | undefi
   misreading(theirs, own, "result") ?? (skippedMember(own, theirs, "result") && skippedMember(theirs, own, "result"))
 
 /**
- * Returns true if the command schema that is recorded for the log has other types or checks than
- * this program's.
+ * Returns true if the log proves that the other program is the edited one: its commands have other
+ * types or checks than the log has recorded, and this program's don't. The log has no record of the
+ * schemas of results and events, so it proves nothing about those.
  */
-export const differsFromLog = (hosted: Hosted): boolean => {
+export const isOtherEdited = (hosted: Hosted, announcement: AnnouncedLayouts.Announcement): boolean => {
+  const version = hosted.declarations?.version() ?? 1
   const declared = hosted.declarations?.applied()
-  const own = AnnouncedLayouts.layoutOf(hosted, hosted.declarations?.version() ?? 1)
-  return declared !== undefined && own !== undefined &&
-    (misreading(declared, own) ?? changedList(declared, own)) !== undefined
+  const own = AnnouncedLayouts.layoutOf(hosted, version)
+  const other = own && AnnouncedLayouts.find(announcement, hosted.name, version, own)
+  if (declared === undefined || own === undefined || other === undefined) return false
+  const differs = (layout: SchemaLayout): boolean =>
+    (misreading(declared, layout) ?? changedList(declared, layout)) !== undefined
+  return differs(other.layout) && !differs(own)
 }
 
 /**

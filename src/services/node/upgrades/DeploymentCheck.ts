@@ -33,7 +33,7 @@ const adviceFor = (hosted: Hosted, version: number, peer: NodeId): string => {
   const call = UpgradeAdvice.callFor(newest)
   const options = `"version: ${version + 1}${UpgradeAdvice.optionsFor(newest) === "upgrade" ? "" : ", previous"}"`
   return [
-    `Start this server with the program that ${peer} runs`,
+    `Start this server with the program that ${peer} runs, or stop ${peer} if its program is the edited one`,
     `Leave the schemas of version ${version} as they were, including the constants that a later version uses`,
     ...(call === undefined || newest?.version !== version
       ? []
@@ -71,8 +71,8 @@ const comparePeers = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted,
  *
  * A difference alone doesn't show which side was edited. A peer with an edited program may have
  * started unchecked, because it reached no other server. That peer must not keep servers with the
- * correct program from starting. So this server refuses only if a majority runs the other schema,
- * or its own log was written with another one.
+ * correct program from starting. So this server starts if its log proves that the peers were
+ * edited, and they are no majority.
  */
 const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hosted, untilMs: number) {
   const compared = yield* comparePeers(base, hosted, untilMs)
@@ -87,8 +87,9 @@ const checkSharedParts = Effect.fnUntraced(function*(base: NodeBase, hosted: Hos
   // only warns.
   const isAgreed = changed.every(({ change, isCertain }) => isCertain && change === first.change)
   const votes = new Map(changed.map(({ peer }) => [peer, true]))
-  const isEdited = tally(base.state().configuration.latest, votes) === "won" || SharedParts.differsFromLog(hosted)
-  if (isAgreed && isEdited) return yield* refused(problem, adviceFor(hosted, version, first.peer))
+  const isRight = tally(base.state().configuration.latest, votes) !== "won" &&
+    changed.every(({ peer }) => SharedParts.isOtherEdited(hosted, base.transport.supportedMachines().get(peer) ?? {}))
+  if (isAgreed && !isRight) return yield* refused(problem, adviceFor(hosted, version, first.peer))
   const line = `${problem}. This server starts, because the cause may be the other program, or another version of `
     + "Effect. Give all servers the same checks and types"
   yield* Effect.annotateLogs(Effect.logWarning(line), { node: base.id })

@@ -178,6 +178,21 @@ describe.each([{ name: undefined }, { name: "shop" }])("a starting server with t
       assert.strictEqual(yield* send(cluster, first, 5), 2)
     })))
 
+  it.effect.each(
+    [
+      ["type", Schema.Union([Text, Schema.Boolean])],
+      ["check", above(0)]
+    ] as const
+  )("refuses a result with another %s while a member is dead", ([, result]) =>
+    quietly(Effect.gen(function*() {
+      const cluster = yield* started
+      yield* cluster.crash("n3")
+      const edited = hosting(counting(Struct({ a: above(0) }), { result }))
+      assert.match((yield* Effect.flip(cluster.restartWith("n1", edited))).message, /n2 runs version 1 .*: result /)
+      yield* cluster.restartWith("n1", hosting(first))
+      assert.strictEqual(yield* send(cluster, first, 5), 2)
+    })))
+
   it.effect("starts with a bound that differs on each server", () =>
     quietly(Effect.gen(function*() {
       const cluster = yield* started
