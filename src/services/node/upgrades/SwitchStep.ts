@@ -114,8 +114,16 @@ const overdue = (trial: Trial, nowMs: number): Failed => {
     const problem = `${late} did not catch up ${within}`
     return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs, isOverdue: true }
   }
-  const problem = `${late} did not finish the conversion ${within}, so the next attempt gets twice as long`
-  return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * patienceMs, patienceMs: 2 * patienceMs, isOverdue: true }
+  // This exceeds the limit if the conversion has blocked the leader. Doubling only the limit would
+  // then stop the servers for further attempts that are certain to fail.
+  const tookMs = Math.round(nowMs - trial.beganMs)
+  const unfinished = `${late} did not finish the conversion ${within}`
+  if (tookMs >= patienceMsMax) {
+    const problem = `${unfinished}. Deploy a faster conversion, or restart a server to try this one again`
+    return { _tag: "Failed", problem, retryAtMs: Infinity, patienceMs }
+  }
+  const problem = `${unfinished}, so the next attempt gets twice as long`
+  return { _tag: "Failed", problem, retryAtMs: nowMs + 3 * patienceMs, patienceMs: 2 * tookMs, isOverdue: true }
 }
 
 const problemIn = ({ answers }: Trial): string | undefined => {

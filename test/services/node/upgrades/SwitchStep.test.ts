@@ -39,6 +39,19 @@ it("gives a slow conversion twice the time at its next attempt", () => {
   assert.deepInclude(onTurn(failed, { ...facts, nowMs: 40_000 }), { _tag: "Preparing", patienceMs: 20_000 })
 })
 
+it("gives a conversion that has blocked the leader twice the time that it took", () => {
+  const failed = onTurn(trying, { ...facts, nowMs: 100_000 })
+  assert.deepInclude(onTurn(failed, { ...facts, nowMs: 400_000 }), { _tag: "Preparing", patienceMs: 200_000 })
+})
+
+it("repeats a conversion that has exceeded the longest limit only after a restart", () => {
+  const failed = onTurn(trying, { ...facts, nowMs: 600_000 })
+  const later = { ...facts, nowMs: 86_400_000 }
+  assert.strictEqual(onTurn(failed, later), failed)
+  assert.isFalse(SwitchStep.retriesSoon(failed, later.nowMs))
+  assert.strictEqual(onTurn(onTurn(failed, { ...later, isPossible: false }), later)._tag, "Preparing")
+})
+
 it("counts a failure as passing if time was short, or a member has restarted since", () => {
   const failed = answered(trying, { _tag: "Failed", problem: "it threw" })
   const restarted = onTurn(failed, { ...facts, isPossible: false })
