@@ -83,6 +83,9 @@ export interface Change<S> {
    * The leader's time for this entry, in milliseconds since 1970. It is `undefined` if the log has
    * none, as for a switch of versions in a cluster without an archive.
    *
+   * The archive finds a moment by this time. The handler's own `timeMs` can differ by a
+   * millisecond, or by more after a clock was set back, because a machine's time never decreases.
+   *
    * @since 0.8.0
    */
   readonly timeMs: number | undefined
