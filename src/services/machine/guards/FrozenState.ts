@@ -15,20 +15,19 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Steps } from "../../scheduling/SlicedWork.ts"
-import { isSorted, SortedMap } from "../sorted/SortedTree.ts"
+import { isSorted } from "../sorted/SortedTree.ts"
+import * as TreeChanges from "../sorted/TreeChanges.ts"
 import { isTable, type Page, pageRows } from "../table/TableVersion.ts"
 import { GuardError } from "./HandlerGlobals.ts"
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** A node of Effect's `HashMap`, or of the B-tree of a `SortedMap`. */
+/** A node of Effect's `HashMap`. */
 interface Node {
   readonly children?: ReadonlyArray<Node | undefined>
   readonly key?: unknown
   readonly value?: unknown
   readonly entries?: ReadonlyArray<ReadonlyArray<unknown>>
-  readonly keys?: ReadonlyArray<unknown>
-  readonly values?: ReadonlyArray<unknown>
 }
 
 const none: ReadonlyArray<never> = []
@@ -88,7 +87,7 @@ const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A
     else if (i < old.length && Object.is(item, old[i])) at = i + 1
     else if (at + 1 < old.length && Object.is(item, old[at + 1])) at += 2
     else {
-      // A B-tree moves entries between neighbours, so several items in a row may have changed.
+      // Several items in a row may have changed.
       each(item, old[at + misses++] as A)
       continue
     }
@@ -118,10 +117,6 @@ export class Freezer {
   readonly #visitNode = (next: Node | undefined, old: Node | undefined): void => {
     if (next === undefined || next === old) return
     if (next.children !== undefined) return forNew(next.children, old?.children ?? [old], this.#visitNode)
-    if (next.keys !== undefined) {
-      forNew(next.keys, old?.keys ?? none, this.#visit)
-      return forNew(next.values ?? none, old?.values ?? none, this.#visit)
-    }
     this.#visit(next.key, old?.key)
     this.#visit(next.value, old?.value)
     for (const entry of next.entries ?? none) forNew(entry, none, this.#visit)
@@ -170,12 +165,7 @@ export class Freezer {
       if (HashMap.isHashMap(next)) {
         return this.#visitNode(rootOf(next), HashMap.isHashMap(old) ? rootOf(old) : undefined)
       }
-      if (isSorted(next)) {
-        return this.#visitNode(
-          rootOf(SortedMap.treeOf(next)),
-          isSorted(old) ? rootOf(SortedMap.treeOf(old)) : undefined
-        )
-      }
+      if (isSorted(next)) return TreeChanges.forNew(next, isSorted(old) ? old : undefined, this.#visit)
       if (next instanceof Map || next instanceof Set) return this.#freezeCollection(next, old)
       if (Option.isOption(next) || Result.isResult(next) || HashSet.isHashSet(next)) return this.#visitFields(next, old)
       if (Chunk.isChunk(next) && !frozenChunks.has(next)) {

@@ -78,6 +78,28 @@ describe("freezing", () => {
       }
     }).pipe(Random.withSeed(1)))
 
+  it.effect("visits only the new entries of a SortedMap, however many a command changes", () =>
+    Effect.gen(function*() {
+      const freezer = new Freezer()
+      let visits = 0
+      const inner = () => void visits++
+      let map = SortedMap.empty<readonly [number, number], object>()
+      // The tree gains levels, and loses them again.
+      for (const [added, removed] of [[1, 0], [40, 0], [6000, 0], [300, 0], [300, 300], [1, 1], [5, 6500], [5, 140]]) {
+        const previous = map
+        const keys = yield* Random.shuffle(Array.from(map, ([key]) => key))
+        for (const key of keys.slice(0, removed)) map = SortedMap.remove(map, key)
+        for (let i = 0; i < added!; i++) {
+          const row = Object.defineProperty({}, "inner", { enumerable: true, get: inner })
+          map = SortedMap.set(map, [yield* Random.nextIntBetween(0, 50), yield* Random.next], row)
+        }
+        visits = 0
+        freezer.freeze(map, previous)
+        assert.strictEqual(visits, added)
+        assert.isTrue([...map].flat().every(Object.isFrozen))
+      }
+    }).pipe(Random.withSeed(1)))
+
   it("freezes a large Table in slices", () => {
     const rows = Array.from({ length: 20_000 }, (_, i) => [i, { i }] as const)
     const frozenAfterEach = Array.from(
