@@ -68,6 +68,8 @@ for (const [kind, application] of Object.entries({ "beside the store": till, "th
       () =>
         Effect.gen(function*() {
           const { check, cluster, store } = yield* start(application, release)
+          // A named machine opens only while all members run. The till counts an order once.
+          if (application === till) yield* store
           yield* cluster.stop(0)
           yield* (yield* cluster.launch(0, current)).printed(stopAllServers)
           yield* untilUnready(cluster.urls[0] ?? "", "feature level 9")
