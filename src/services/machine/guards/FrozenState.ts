@@ -25,6 +25,9 @@ type Fields = Readonly<Record<string, unknown>>
 /** A node of Effect's `HashMap`. */
 interface Node {
   readonly children?: ReadonlyArray<Node | undefined>
+  /** Marks the slots in use, if `children` omits the empty ones. */
+  readonly bitmap?: number
+  readonly hash?: number
   readonly key?: unknown
   readonly value?: unknown
   readonly entries?: ReadonlyArray<ReadonlyArray<unknown>>
@@ -38,6 +41,14 @@ const unrememberedMax = 10_000
 const sliceObjects = 5000
 
 const longArray = 32
+
+/** Each level of a `HashMap` uses this many bits of a hash. */
+const slotBits = 5
+
+const slots = 1 << slotBits
+
+/** After this many unmatched items in a row, a comparison of arrays looks items up in an index. */
+const missesMax = 4
 
 const delegating = (name: "concat" | "filter" | "toSpliced" | "with"): PropertyDescriptor => ({
   value(this: Array<unknown>, ...given: Array<unknown>): unknown {
@@ -76,10 +87,21 @@ const frozenChunks = new WeakSet<object>()
 
 const rootOf = (tree: object): Node => (tree as { readonly _root: Node })._root
 
+/** A leaf stands for all slots, because it moves down when it gets a neighbour. */
+const childAt = (node: Node | undefined, slot: number): Node | undefined => {
+  if (node?.children === undefined) return node
+  if (node.bitmap === undefined) return node.children[slot]
+  if ((node.bitmap & (1 << slot)) === 0) return undefined
+  let at = 0
+  for (let lower = node.bitmap & ~(-1 << slot); lower !== 0; lower &= lower - 1) at++
+  return node.children[at]
+}
+
 const isObject = (value: unknown): value is Fields => typeof value === "object" && value !== null
 
-/** Calls `each` for the items that `old` lacks, unless they have moved by more than one place. */
+/** Calls `each` for the items that `old` lacks, and for some that have moved. */
 const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A, old: A) => void): void => {
+  let places: Map<A, number> | undefined
   for (let i = 0, at = 0, misses = 0; i < next.length; i++) {
     const item = next[i] as A
     // `Object.is` compares the pointers first, while `===` fetches each item from memory.
@@ -87,9 +109,17 @@ const forNew = <A>(next: ReadonlyArray<A>, old: ReadonlyArray<A>, each: (next: A
     else if (i < old.length && Object.is(item, old[i])) at = i + 1
     else if (at + 1 < old.length && Object.is(item, old[at + 1])) at += 2
     else {
-      // Several items in a row may have changed.
-      each(item, old[at + misses++] as A)
-      continue
+      // New items are seldom frozen, so these have probably moved, as after `filter` or `toSorted`.
+      if (misses >= missesMax && isObject(item) && Object.isFrozen(item)) {
+        places ??= new Map(Array.from(old, (one, place) => [one, place]))
+      }
+      const place = places?.get(item)
+      if (place === undefined) {
+        // Several items in a row may have changed.
+        each(item, old[at + misses++] as A)
+        continue
+      }
+      at = place + 1
     }
     misses = 0
   }
@@ -114,9 +144,20 @@ export class Freezer {
     if (next !== old && isObject(next)) this.#waiting.push(next, old)
   }
 
-  readonly #visitNode = (next: Node | undefined, old: Node | undefined): void => {
+  /** Matches nodes by their slots, so that a value is compared with the old one of the same key. */
+  #visitNode(next: Node | undefined, old: Node | undefined, shift: number): void {
     if (next === undefined || next === old) return
-    if (next.children !== undefined) return forNew(next.children, old?.children ?? [old], this.#visitNode)
+    if (next.children !== undefined) {
+      for (let slot = 0; slot < slots; slot++) {
+        const child = childAt(next, slot)
+        if (child !== undefined) this.#visitNode(child, childAt(old, slot), shift + slotBits)
+      }
+      return
+    }
+    // A leaf moves up when its neighbours are removed.
+    if (old?.children !== undefined) {
+      return this.#visitNode(next, childAt(old, ((next.hash ?? 0) >>> shift) % slots), shift + slotBits)
+    }
     this.#visit(next.key, old?.key)
     this.#visit(next.value, old?.value)
     for (const entry of next.entries ?? none) forNew(entry, none, this.#visit)
@@ -163,7 +204,7 @@ export class Freezer {
         return
       }
       if (HashMap.isHashMap(next)) {
-        return this.#visitNode(rootOf(next), HashMap.isHashMap(old) ? rootOf(old) : undefined)
+        return this.#visitNode(rootOf(next), HashMap.isHashMap(old) ? rootOf(old) : undefined, 0)
       }
       if (isSorted(next)) return TreeChanges.forNew(next, isSorted(old) ? old : undefined, this.#visit)
       if (next instanceof Map || next instanceof Set) return this.#freezeCollection(next, old)

@@ -85,11 +85,12 @@ describe("freezing", () => {
       const inner = () => void visits++
       let map = SortedMap.empty<readonly [number, number], object>()
       // The tree gains levels, and loses them again.
-      for (const [added, removed] of [[1, 0], [40, 0], [6000, 0], [300, 0], [300, 300], [1, 1], [5, 6500], [5, 140]]) {
+      const steps = [[1, 0], [40, 0], [6000, 0], [300, 0], [300, 300], [1, 1], [5, 6500], [5, 140]] as const
+      for (const [added, removed] of steps) {
         const previous = map
         const keys = yield* Random.shuffle(Array.from(map, ([key]) => key))
         for (const key of keys.slice(0, removed)) map = SortedMap.remove(map, key)
-        for (let i = 0; i < added!; i++) {
+        for (let i = 0; i < added; i++) {
           const row = Object.defineProperty({}, "inner", { enumerable: true, get: inner })
           map = SortedMap.set(map, [yield* Random.nextIntBetween(0, 50), yield* Random.next], row)
         }
@@ -99,6 +100,26 @@ describe("freezing", () => {
         assert.isTrue([...map].flat().every(Object.isFrozen))
       }
     }).pipe(Random.withSeed(1)))
+
+  it("skips the old values of a HashMap, an array and a Map when their neighbours come and go", () => {
+    let visits = 0
+    const inner = () => void visits++
+    const row = (): object => Object.defineProperty({}, "inner", { enumerable: true, get: inner })
+    const visitsOf = (next: unknown, previous: unknown): number => {
+      frozen(previous)
+      visits = 0
+      new Freezer().freeze(next, previous)
+      return visits
+    }
+    const rows = Array.from({ length: 100 }, (_, i) => [`t${i}`, row()] as const)
+    for (let size = 3; size < rows.length; size++) {
+      const map = HashMap.fromIterable(rows.slice(0, size))
+      assert.strictEqual(visitsOf(HashMap.set(map, "new", row()), map), 1)
+      assert.strictEqual(visitsOf(HashMap.removeMany(map, ["t0", "t1", "t2"]), map), 0)
+    }
+    assert.isBelow(visitsOf(rows.slice(10), rows), 5)
+    assert.isBelow(visitsOf(new Map(rows.slice(10)), new Map(rows)), 5)
+  })
 
   it("freezes a large Table in slices", () => {
     const rows = Array.from({ length: 20_000 }, (_, i) => [i, { i }] as const)
