@@ -147,6 +147,14 @@ export class Freezer {
   /** Matches nodes by their slots, so that a value is compared with the old one of the same key. */
   #visitNode(next: Node | undefined, old: Node | undefined, shift: number): void {
     if (next === undefined || next === old) return
+    if (next.children !== undefined && old?.children !== undefined && next.bitmap === old.bitmap) {
+      // Usually the same slots are in use, and only one child is new.
+      for (let at = 0; at < next.children.length; at++) {
+        const child = next.children[at]
+        if (child !== old.children[at]) this.#visitNode(child, old.children[at], shift + slotBits)
+      }
+      return
+    }
     if (next.children !== undefined) {
       for (let slot = 0; slot < slots; slot++) {
         const child = childAt(next, slot)
