@@ -19,6 +19,8 @@ const program = join(import.meta.dirname, "server.ts")
 it.live.each([1, 3])("%i servers survive a burst, and restart", (size) =>
   Effect.gen(function*() {
     const cluster = yield* LocalCluster.make({ size, root: yield* temporaryDirectory, nodeOptions, program })
+    // On a busy host, the start alone can take up the client's deadline.
+    yield* caughtUp(cluster)
     yield* Effect.gen(function*() {
       const client = halls.on(yield* RaftClient, "halls")
       // A burst that adds nothing must not make the leader trust the next one.
