@@ -67,6 +67,18 @@ describeInBrowser("the page Databases", () => {
         await run(page, "select * from broken")
         await page.getByText("no such table").waitFor()
 
+        const mistakes = { "selct 1": `near "selct"`, "show tables": `near "show"`, "delete from tag": "table: tag" }
+        for (const [sql, error] of Object.entries(mistakes)) {
+          await run(page, sql)
+          await page.getByRole("status").getByText(error).waitFor()
+        }
+        await page.getByLabel("Statement").fill("-- delete from tags")
+        await button("Run").and(page.locator(":disabled")).waitFor()
+        for (const sql of ["create virtual table texts using fts5(text)", "drop table tags", "/* all */ analyze"]) {
+          await run(page, sql)
+          await page.getByText("so it has not run").waitFor()
+        }
+
         await run(page, "with few as (select 7) delete from tags where name in few")
         await page.getByText("so it has not run").waitFor()
         assert.isTrue(await button("Run as a change…").isDisabled())

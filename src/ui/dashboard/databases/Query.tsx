@@ -4,12 +4,13 @@
  */
 import type { VNode } from "preact"
 import { useEffect, useMemo, useRef, useState } from "preact/hooks"
+import { fromStatement } from "../../../features/sql/model/SqlText.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { ConfirmedButton, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { toFailure } from "../state/Requests.ts"
 import { Rows } from "./Rows.tsx"
-import { type Result, run } from "./Statements.ts"
+import { compileError, type Result, run } from "./Statements.ts"
 
 interface Answer {
   readonly result?: Result
@@ -27,9 +28,10 @@ const useAnswer = (database: string) => {
   const read = async (sql: string) => {
     const turn = ++latest.current
     show({ isWaiting: true })
-    const next = await run(database, sql).then((result): Answer => ({ result }), (error): Answer => {
+    const next = await run(database, sql).then((result): Answer => ({ result }), async (error): Promise<Answer> => {
       const { reason, wouldWrite } = toFailure(error)
-      return wouldWrite ? { change: sql } : { problem: reason }
+      const problem = wouldWrite ? await compileError(database, sql) : reason
+      return problem === undefined ? { change: sql } : { problem }
     })
     if (turn === latest.current) show(next)
   }
@@ -49,7 +51,7 @@ const Form = ({ isBusy, onInput, onRun, sql }: {
   readonly onInput: (sql: string) => void
   readonly onRun: () => void
 }): VNode => {
-  const isReady = !isBusy && sql.trim() !== ""
+  const isReady = !isBusy && fromStatement(sql) !== ""
   return (
     <div class="fields">
       <textarea

@@ -1,6 +1,7 @@
 /** Runs the SQL statements of the dashboard page "Databases", and formats their results as text. */
+import { fromStatement, mayRead } from "../../../features/sql/model/SqlText.ts"
 import { byteSize } from "../../../services/text/Wording.ts"
-import { RequestFailed, send } from "../state/Requests.ts"
+import { RequestFailed, send, toFailure } from "../state/Requests.ts"
 
 export type Value =
   | null
@@ -32,6 +33,23 @@ export const run = async (database: string, sql: string, { mayWrite, values }: O
   return response.json().catch(() => {
     throw new RequestFailed(0, { message: "the connection was lost during the answer", outcome: "unknown" })
   })
+}
+
+/**
+ * Returns SQLite's error for a statement that the server has refused as a write, or `undefined` if
+ * it finds none. The server takes any text for a write unless it begins like a read, even a typo.
+ * `explain` compiles the statement without running it.
+ */
+export const compileError = async (database: string, sql: string): Promise<string | undefined> => {
+  // The server has compiled a statement that begins like a read.
+  if (mayRead(sql)) return undefined
+  try {
+    await run(database, `explain query plan ${fromStatement(sql)}`)
+    return undefined
+  } catch (error) {
+    const { reason, tag } = toFailure(error)
+    return tag === "DatabaseError" ? reason : undefined
+  }
 }
 
 export interface Column {
