@@ -19,8 +19,7 @@ const markup = "<img/src=x/onerror=alert(1)>"
 const rights = `write:shop/ read:config/shop/ write:queue:emails read:queue:audit read:cron:report write:lock:till ` +
   `read:database:stock read:machine:orders read:${markup}`
 
-/** Starts a server on which the names of another team's things contain "secret". */
-const start = Effect.gen(function*() {
+const startEmpty = Effect.gen(function*() {
   const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
   const directory = yield* Titan.directory
   const { line, token } = Tokens.create("shop", "write")
@@ -39,6 +38,12 @@ const start = Effect.gen(function*() {
     ),
     (started) => Effect.promise(() => started.close())
   )
+  return { limitTo, titan, token, url }
+})
+
+/** Starts a server on which the names of another team's things contain "secret". */
+const start = Effect.gen(function*() {
+  const { limitTo, titan, token, url } = yield* startEmpty
   yield* Effect.promise(async () => {
     for (const key of ["shop/cart", "config/shop/color", "config/secret", "secret/card"]) await titan.put(key, "1")
     for (const name of ["emails", "audit", "secret"]) await titan.queue(name).add({})
@@ -103,6 +108,27 @@ const browseNamed = async (page: Page, url: string): Promise<void> => {
 }
 
 describeInBrowser("the dashboard with a limited token", () => {
+  it.live("shows empty lists for an empty store, and then its first key", () =>
+    Effect.gen(function*() {
+      const { titan, token, url } = yield* startEmpty
+      const { page } = yield* Browser.pageOf(browser())
+      const refused: Array<string> = []
+      page.on("response", (response) => void (response.status() === 400 && refused.push(response.url())))
+      yield* Effect.promise(async () => {
+        await page.goto(`${url}/ui#/locks`)
+        await page.getByLabel("Token").fill(token)
+        await page.keyboard.press("Enter")
+        await page.getByText("No program holds a lock").waitFor()
+        await link(page, "Keys").click()
+        await page.getByText("0 keys, live").waitFor()
+        await page.goto(`${url}/ui#/keys/shop/cart`)
+        await page.getByText("There is no key with this name.").waitFor()
+        await titan.put("shop/cart", "1")
+        await page.getByText("1 key, live").waitFor()
+      })
+      assert.deepStrictEqual(refused, [])
+    }), 180_000)
+
   it.live("shows and changes only its parts, and follows a change of its rights", () =>
     Effect.gen(function*() {
       const { limitTo, token, url } = yield* start

@@ -132,7 +132,8 @@ const readRanges = async (reads: ReadonlyArray<RangeRead>, revision?: number): P
         : { limit: String(Math.min(limit, listLimitMax)), "keys-only": "true" }),
       ...(revision === undefined ? {} : { revision: String(revision) })
     })
-    const result: List | undefined = seesBetween(limits, start, end)
+    // At revision 0 the store is still empty, and the server refuses to read at that revision.
+    const result: List | undefined = revision !== 0 && seesBetween(limits, start, end)
       ? await json<List>(`v1/kv?${query}`)
       : undefined
     revision ??= result?.revision
