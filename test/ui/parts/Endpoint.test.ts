@@ -1,16 +1,28 @@
 import { assert, it } from "@effect/vitest"
-import { withEndpoint } from "../../../src/ui/dashboard/parts/Endpoint.ts"
+import { memberUrls, withEndpoint } from "../../../src/ui/dashboard/parts/Endpoint.ts"
 
-it("adds the address of a cluster to a command that would not find it", () => {
+it("adds the addresses of all servers to a command that would not find it", () => {
   const urls = ["http://127.0.0.1:22000", "http://127.0.0.1:22001"]
   assert.strictEqual(
     withEndpoint("titan lock report -- sleep 60", urls),
-    "titan lock report --endpoint http://127.0.0.1:22000 -- sleep 60"
+    "titan lock report --endpoint http://127.0.0.1:22000,http://127.0.0.1:22001 -- sleep 60"
   )
   assert.strictEqual(
     withEndpoint("titan put greeting hello", urls),
-    "titan put greeting hello --endpoint http://127.0.0.1:22000"
+    "titan put greeting hello --endpoint http://127.0.0.1:22000,http://127.0.0.1:22001"
   )
+})
+
+it("names the servers if only some have a default address, and quotes them for the shell", () => {
+  assert.strictEqual(
+    withEndpoint("titan status", ["http://127.0.0.1:7103", "http://[::1]:7104"]),
+    "titan status --endpoint 'http://127.0.0.1:7103,http://[::1]:7104'"
+  )
+})
+
+it("leaves out removed servers", () => {
+  const servers = [{ member: null, url: "http://n1" }, { member: "voter", url: "http://n2" }] as const
+  assert.deepStrictEqual(memberUrls(servers), ["http://n2"])
 })
 
 it("keeps a command that finds the cluster by itself", () => {

@@ -7,6 +7,7 @@ import { useEffect, useMemo, useState } from "preact/hooks"
 import type { OwnMachine } from "../../../services/status/OwnMachine.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { Command } from "../parts/Command.tsx"
+import { memberUrls } from "../parts/Endpoint.ts"
 import { Fact } from "../parts/Fact.tsx"
 import { useCluster } from "../state/Cluster.ts"
 import { type RequestFailed, toFailure } from "../state/Requests.ts"
@@ -54,7 +55,7 @@ const Type = ({ name, shape }: { readonly name: string; readonly shape: Shape | 
 
 const Entry = ({ machine, procedure }: { readonly machine: string; readonly procedure: Procedure }): VNode => {
   const { error, hasKey, kind, name, payload, role, success } = procedure
-  const urls = useCluster().view?.servers.flatMap(({ url }) => url ?? []) ?? []
+  const urls = memberUrls(useCluster().view?.servers)
   return (
     <li aria-label={name}>
       <div>

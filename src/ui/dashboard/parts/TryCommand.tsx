@@ -5,11 +5,10 @@
 import type { VNode } from "preact"
 import { useCluster } from "../state/Cluster.ts"
 import { Command } from "./Command.tsx"
-import { withEndpoint } from "./Endpoint.ts"
+import { memberUrls, withEndpoint } from "./Endpoint.ts"
 
 export const TryCommand = ({ lines }: { readonly lines: ReadonlyArray<string> }): VNode => {
-  const { view } = useCluster()
-  const urls = view?.servers.flatMap(({ url }) => url ?? []) ?? []
+  const urls = memberUrls(useCluster().view?.servers)
   return (
     <div class="try">
       {lines.map((line) => <Command key={line} text={withEndpoint(line, urls)} />)}

@@ -5,7 +5,9 @@ import type { JobState } from "../../../features/queue/JobQueue.ts"
 import type { QueuedJobs, QueueView } from "../../../server/ui/jobs/Messages.ts"
 import { counted, shellWord } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
+import { memberUrls, withEndpoint } from "../parts/Endpoint.ts"
 import { ListProblem } from "../parts/ListProblem.tsx"
+import { useCluster } from "../state/Cluster.ts"
 import { usePolled, useServerTime } from "../state/Polling.ts"
 import { json } from "../state/Requests.ts"
 import { linkTo } from "../state/Route.ts"
@@ -59,12 +61,13 @@ const empty: Readonly<Record<JobState, string>> = {
 
 /** Says why waiting jobs don't run. */
 const Standstill = ({ queue }: { readonly queue: QueueView }): VNode | null => {
+  const endpoint = withEndpoint("", memberUrls(useCluster().view?.servers))
   if (queue.isPaused) return <p class="notice">This queue is paused, so no more jobs begin.</p>
   if (queue.workers > 0 || queue.waiting + queue.delayed === 0) return null
   return (
     <p class="notice">
       No program works on this queue, so its jobs wait. Start one with{" "}
-      <code>titan queue work {shellWord(queue.name)} -- COMMAND</code>.
+      <code>titan queue work {shellWord(queue.name)}{endpoint} -- COMMAND</code>.
     </p>
   )
 }
