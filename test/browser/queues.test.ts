@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { hostname } from "node:os"
 import { join } from "node:path"
-import type { Page } from "playwright-core"
+import type { Locator, Page } from "playwright-core"
 import { connect } from "../../src/promise.ts"
 import { serve } from "../cli/singleServer.ts"
 import * as Titan from "../cli/titan.ts"
@@ -55,6 +55,49 @@ describeInBrowser("the page Queues", () => {
         await page.getByRole("link", { name: "Done none kept" }).waitFor()
       })
     }).pipe(Effect.scoped), 180_000)
+
+  it.live(
+    "retries one job after a double click, although the next row moves under the pointer",
+    () =>
+      Effect.gen(function*() {
+        const { url } = yield* serve([])
+        const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+        yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+        const { page } = yield* Browser.pageOf(browser())
+        const retried: Array<string> = []
+        page.on("request", (request) => void (request.url().endsWith("/retry") && retried.push(request.url())))
+        yield* Effect.promise(async () => {
+          const letters = titan.queue("letters")
+          for (const id of ["a", "b", "c"]) await letters.add(id, { id, attempts: 1 })
+          const failed = new Set<unknown>()
+          void letters.work((id) => {
+            if (failed.has(id)) return
+            failed.add(id)
+            throw new Error("no paper")
+          })
+          await Browser.visit(page, `${url}/ui#/queues/failed/letters`)
+          await page.getByRole("link", { name: "Failed 3" }).waitFor()
+          await page.getByLabel("Allow changes").check()
+          const top = page.getByRole("button", { name: /^Retry: / }).first()
+          await top.click()
+          await page.getByRole("link", { name: "Failed 2" }).waitFor()
+          // The count marks a click as the second one, however long the server has taken.
+          const clickAgain = async (control: Locator) => {
+            await control.hover()
+            await page.mouse.down({ clickCount: 2 })
+            await page.mouse.up({ clickCount: 2 })
+          }
+          await clickAgain(top)
+          await page.getByRole("button", { name: /^Delete [abc]$/ }).last().click()
+          await clickAgain(page.getByRole("button", { name: "Delete the job" }))
+          await page.getByRole("button", { name: "Cancel" }).click()
+          assert.lengthOf(retried, 1)
+          await top.click()
+          await page.getByRole("link", { name: "Failed 1" }).waitFor()
+        })
+      }).pipe(Effect.scoped),
+    180_000
+  )
 
   it.live("shows why a job has failed, runs it again, and pauses its queue", () =>
     Effect.gen(function*() {
@@ -125,6 +168,7 @@ describeInBrowser("the page Queues", () => {
           await field("id").fill("second")
           await add()
           await page.getByRole("link", { name: "Delayed 2" }).waitFor()
+          await page.getByText(`titan queue work letters --endpoint ${url} -- COMMAND`).waitFor()
         })
         const { stdout } = yield* titan("queue", "get", "letters", "second", "--json")
         assert.deepInclude(JSON.parse(stdout), { payload: JSON.parse(long), priority: 5 })

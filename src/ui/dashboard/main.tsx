@@ -11,6 +11,7 @@ import { Members } from "./pages/Members.tsx"
 import { Overview } from "./pages/Overview.tsx"
 import { Queues } from "./pages/Queues.tsx"
 import { ConnectionNotice, UpgradeNotice } from "./parts/Connection.tsx"
+import { ignoreStrayClicks } from "./parts/DoubleClicks.ts"
 import { Header } from "./parts/Header.tsx"
 import { Login } from "./parts/Login.tsx"
 import { NoRight } from "./rights/Rights.tsx"
@@ -83,5 +84,6 @@ const Dashboard = (): VNode => {
   )
 }
 
+ignoreStrayClicks()
 const root = document.getElementById("page")
 if (root !== null) render(<Dashboard />, root)

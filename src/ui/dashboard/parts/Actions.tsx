@@ -92,7 +92,8 @@ export const ActionButton = ({ actions, children, label, onClick, ...others }: B
       aria-label={label}
       aria-describedby={isEnabled ? undefined : "read-only"}
       title={isEnabled ? undefined : whyDisabled(changes, "Turn on “Allow changes” first")}
-      onClick={onClick}
+      // A double click makes the change once, even if the server answers between the clicks.
+      onClick={({ detail }) => detail <= 1 && onClick()}
     >
       {children}
     </button>
