@@ -122,12 +122,12 @@ groups:
 
       - alert: TitanLeaderChangesOften
         # Prometheus extrapolates, so that 4 changes count as a little more.
-        expr: round(increase(titan_raft_leader_changes_total[15m])) > 4
+        expr: round(increase(titan_raft_unplanned_leader_changes_total[15m])) > 4
         labels:
           severity: warning
         annotations:
           summary: "The leader has changed {{ $value | humanize }} times in the last 15 minutes, as seen by {{ $labels.instance }}"
-          action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/operations/change.md#timeouts."
+          action: "Transfers of the leadership don't count. titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/operations/change.md#timeouts."
 
       - alert: TitanServerCopied
         expr: >-

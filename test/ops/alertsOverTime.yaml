@@ -256,7 +256,7 @@ tests:
     input_series:
       - { series: 'titan_event_loop_blocked_total{job="titan", instance="a"}', values: "0+1x80" }
       - { series: 'titan_event_loop_long_pauses_total{job="titan", instance="a"}', values: "0x69 2x10" }
-      - { series: 'titan_raft_leader_changes_total{job="titan", instance="a"}', values: "1x69 5x10" }
+      - { series: 'titan_raft_unplanned_leader_changes_total{job="titan", instance="a"}', values: "1x69 5x10" }
       - { series: 'titan_event_loop_long_pauses_total{job="titan", instance="b"}', values: "0x69 3x10" }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})

@@ -156,7 +156,9 @@ export const servers = (survey: Survey, areNamed: boolean): Finding => {
   const hasFailed = survey.leader === undefined || troubles.some(({ severity }) => severity === "fail")
   if (!hasFailed && ill.length === 0 && troubles.length === 0) return { check, verdict: "ok", found }
   const advice = troubles.map(({ advice, text }) => `${text}: ${advice}`).join(". ") ||
-    "repair what these servers report; their logs have the details"
+    (ill.length === 0
+      ? "the leader is changing; try again in a moment"
+      : "repair what these servers report; their logs have the details")
   return { check, verdict: hasFailed ? "fail" : "warn", found, advice }
 }
 

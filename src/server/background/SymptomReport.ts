@@ -32,7 +32,7 @@ const countSlow = ({ bounds, counts }: Histogram.Histogram): number =>
   counts.reduce((sum, count, i) => (bounds[i] ?? Infinity) > slowWriteMs / 1000 ? sum + count : sum, 0)
 
 const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => ({
-  leaderChanges: counts.leaderChanges,
+  leaderChanges: counts.unplannedLeaderChanges,
   logWrites: writes === undefined ? 0 : Histogram.total(writes.seconds).count,
   slowLogWrites: writes === undefined ? 0 : countSlow(writes.seconds),
   eventLoopBlocks: sources.eventLoop.blocked(),

@@ -19,6 +19,7 @@ import {
   findNotStoring,
   type Found,
   isRemoved,
+  isTransferring,
   isUp
 } from "./ClusterHealth.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
@@ -74,8 +75,13 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   if (answers.leader !== undefined) return []
   const term = Math.max(...statuses.map((status) => status.term))
   const follower = statuses.find((status) => status.term === term && status.leader !== null)
-  if (follower?.leader) return [finding("leaderOutOfReach", [follower.id], { leader: follower.leader.id })]
-  if (forMs < problems.noLeader.threshold) return [finding("election", [], values)]
+  if (follower?.leader) {
+    const leader = follower.leader.id
+    // Servers answer at different moments, so the leader's status may predate its election.
+    const isJustElected = statuses.some((one) => one.id === leader && (one.term < term || one.role === "Candidate"))
+    return isJustElected ? [] : [finding("leaderOutOfReach", [follower.id], { leader })]
+  }
+  if (forMs < problems.noLeader.threshold) return isTransferring(answers) ? [] : [finding("election", [], values)]
   const broken = findBroken(statuses)
   const detail = broken.length > 0 ? `; ${listed(broken)}` : `, although ${values.up} of ${all} servers run`
   return [finding("noLeader", [], { ...values, detail })]

@@ -65,6 +65,13 @@ export const isRemoved = (status: ServerStatus | undefined): boolean => status?.
 export const currentStatuses = (answers: ClusterAnswers): ReadonlyArray<ServerStatus> =>
   answeredStatuses(answers).filter((status) => !isRemoved(status))
 
+/** Returns true if a server still waits for the leader of a term that began with a transfer. */
+export const isTransferring = (answers: ClusterAnswers): boolean => {
+  const statuses = currentStatuses(answers)
+  const term = Math.max(...statuses.map((status) => status.term))
+  return statuses.some((status) => status.term === term && status.transfer === "Pending")
+}
+
 /** Returns how many entries of the leader's log a server lacks. */
 export const memberLag = ({ leader }: ClusterAnswers, { id }: Found): number | undefined =>
   leader === undefined || id === undefined ? undefined : behind(leader, id)

@@ -31,8 +31,13 @@ const idsOf = (servers: ReadonlyArray<{ readonly id: string }>): ReadonlyArray<s
 const ifAny: (...args: Parameters<typeof finding>) => Findings = (name, ids, values) =>
   ids.length === 0 ? [] : [finding(name, ids, values)]
 
-const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): Findings => {
-  const old = statuses.filter((one) => one.role === "Leader" && one.term < term && one.clusterId === clusterId)
+const oldLeaders = (answers: Answers, { clusterId, id, term, transfer }: ServerStatus): Findings => {
+  // The status of a leader that has just handed over may be older than that of its successor.
+  const hasHandedOver = (one: ServerStatus): boolean =>
+    transfer !== undefined && answers.servers.some((found) => found.id === one.id && ClusterHealth.isUp(answers, found))
+  const old = ClusterHealth.currentStatuses(answers).filter((one) =>
+    one.role === "Leader" && one.term < term && one.clusterId === clusterId && !hasHandedOver(one)
+  )
   return ifAny("oldLeader", idsOf(old), { leader: id })
 }
 
@@ -387,7 +392,7 @@ export const judge = (answers: Answers): Findings => {
     ...Availability.silence(answers).map((found) => withKeepingAdvice(answers, found)),
     ...silentMembers(answers),
     ...Availability.notStoring(answers),
-    ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
+    ...(leader === undefined ? [] : oldLeaders(answers, leader)),
     ...differingStates("diverged", statuses),
     ...differingStates("disputed", statuses),
     ...unfitStates(statuses),

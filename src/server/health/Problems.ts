@@ -327,7 +327,7 @@ export const problems = {
     threshold: 4,
     text: `the leader has changed {value} times ${lately("leaderChanges")}`,
     advice:
-      "writes wait during each election. Unless restarts or titan transfer-leader explain the changes, {cause}; a higher --election-timeout-ms on all servers tolerates longer pauses",
+      "writes wait during each election. Transfers of the leadership are not counted; {cause}; a higher --election-timeout-ms on all servers tolerates longer pauses",
     alerts: ["TitanLeaderChangesOften"]
   },
   slowDisk: {

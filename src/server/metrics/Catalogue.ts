@@ -96,6 +96,11 @@ const raft: ReadonlyArray<Metric> = [
     ({ measures }) => measures.counts.leaderChanges
   ),
   counter(
+    "titan_raft_unplanned_leader_changes_total",
+    "How often this server saw the leader change without a transfer",
+    ({ measures }) => measures.counts.unplannedLeaderChanges
+  ),
+  counter(
     "titan_raft_elections_total",
     "How often this server stood for election",
     ({ measures }) => measures.counts.elections

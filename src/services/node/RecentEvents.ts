@@ -14,7 +14,7 @@ import * as Housekeeping from "../time/Housekeeping.ts"
 import type { RaftNode } from "./NodeService.ts"
 
 /** An event before it is recorded, and how many milliseconds ago it happened. */
-export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "index"> {
+export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "index" | "isTransfer"> {
   readonly agoMs?: number | undefined
 }
 
@@ -37,9 +37,10 @@ const findLeader = (before: Outline, now: Outline): ReadonlyArray<Found> => {
   const agoMs = leaderless?.forMs
   const isNewTerm = term !== before.term
   if (leaderId !== undefined && (leaderId !== before.leaderId || isNewTerm)) {
+    const cause = now.transfer === undefined ? {} : { isTransfer: true }
     return leaderId === id
-      ? [{ kind: "Leader", text: `${id} was elected and leads` }]
-      : [{ kind: "Leader", about: leaderId, text: `${id} follows ${leaderId}` }]
+      ? [{ kind: "Leader", text: `${id} was elected and leads`, ...cause }]
+      : [{ kind: "Leader", about: leaderId, text: `${id} follows ${leaderId}`, ...cause }]
   }
   const lost = leaderId === undefined && before.leaderId !== undefined
     ? before.leaderId === id

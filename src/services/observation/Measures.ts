@@ -66,7 +66,11 @@ export class Counts {
   sessionsRefused = 0
   /** The number of changes of the known leader, including the same server in a later term. */
   leaderChanges = 0
+  /** Like `leaderChanges`, but without transfers and the first leader since this server started. */
+  unplannedLeaderChanges = 0
   #leader = ""
+  #ledTerm: Term | undefined
+  #transferTerm: Term | undefined
   /** The number of elections in which this server was a candidate. */
   elections = 0
   readonly snapshotSeconds = Histogram.make(Histogram.longSecondsBounds)
@@ -82,8 +86,21 @@ export class Counts {
 
   led(term: Term, leader: NodeId): void {
     const seen = `${term} ${leader}`
-    if (seen !== this.#leader) this.leaderChanges++
+    if (seen === this.#leader) return
+    this.leaderChanges++
+    if (this.#ledTerm !== undefined && term !== this.#transferTerm) this.unplannedLeaderChanges++
     this.#leader = seen
+    this.#ledTerm = term
+  }
+
+  /** Records that the candidate of `term` stands because its leader has asked it to. */
+  transferred(term: Term): void {
+    this.#transferTerm = Math.max(term, this.#transferTerm ?? term)
+  }
+
+  /** Returns the status field `transfer` for a server in `term`. */
+  transferIn(term: Term): { readonly transfer?: "Pending" | "Done" } {
+    return term === this.#transferTerm ? { transfer: term === this.#ledTerm ? "Done" : "Pending" } : {}
   }
 
   refuse<E extends { readonly _tag: Refused; readonly isStoreFull?: boolean; readonly quota?: string }>(

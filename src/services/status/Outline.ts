@@ -20,6 +20,7 @@ export type Outline = Pick<
   | "snapshot"
   | "term"
   | "timeMs"
+  | "transfer"
 >
 
 /**

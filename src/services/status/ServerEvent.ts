@@ -23,6 +23,8 @@ export const ServerEvent = Schema.Struct({
   about: Schema.optionalKey(Schema.String),
   /** The log index of the snapshot or the membership change that the event is about. */
   index: Schema.optionalKey(Schema.Int),
+  /** True for a `Leader` event if the previous leader has handed over its leadership. */
+  isTransfer: Schema.optionalKey(Schema.Boolean),
   /** A sentence for people, such as "n2 leads". */
   text: Schema.String
 })

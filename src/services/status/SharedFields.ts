@@ -194,11 +194,16 @@ export const sharedFields = {
    * a command in that period.
    */
   answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
+  /**
+   * Present if the current term began with a leadership transfer. It is `Pending` until this server
+   * knows the new leader.
+   */
+  transfer: Schema.optionalKey(Schema.Literals(["Pending", "Done"])),
   /** The id of the server's latest event (`GET /v1/events`). */
   lastEvent: Schema.optionalKey(Schema.String),
   /**
    * Counts of recent events, each within its window (`Problems.windowMinutes`), such as
-   * `leaderChanges` in 15 minutes.
+   * `leaderChanges`, the unplanned changes of the leader in 15 minutes.
    */
   recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
   /** The automatic backups of this server, if it saves any. */

@@ -37,12 +37,12 @@ describe("a server", () => {
         return symptomsOf(yield* node.status).map(({ check }) => check).join(", ")
       })
       const { counts } = fake.measures
-      Object.assign(counts, { leaderChanges: 4, unknown: 30 })
+      Object.assign(counts, { unplannedLeaderChanges: 4, unknown: 30 })
       counts.refused.Overloaded = 300
       blocks = 2
       for (const took of [0.1, 0.1, 0.2, 30]) Histogram.add(seconds, took)
       assert.strictEqual(yield* after(0), "")
-      Object.assign(counts, { leaderChanges: 5, unknown: 31, snapshotsFailed: 1, sessionsRefused: 1 })
+      Object.assign(counts, { unplannedLeaderChanges: 5, unknown: 31, snapshotsFailed: 1, sessionsRefused: 1 })
       counts.refused.Overloaded++
       blocks++
       refused++

@@ -24,4 +24,19 @@ describe("RaftNode.measures", () => {
       assert.deepInclude(refused.refused, { NotLeader: 1, Overloaded: 0 })
       assert.strictEqual(countOf(refused.proposalSeconds), 0)
     }))
+
+  it.effect("counts neither the first leader nor a transfer as an unplanned change", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled()
+      const leader = yield* leaderOf(cluster)
+      const [successor = "", third = ""] = others(cluster, leader)
+      const unplanned = (id: string) =>
+        Effect.map(cluster.node(id).measures, ({ counts }) => counts.unplannedLeaderChanges)
+      yield* during(cluster.node(leader).transferLeadership(successor), 1000)
+      assert.strictEqual(yield* leaderOf(cluster), successor)
+      assert.deepStrictEqual(yield* Effect.forEach([leader, successor, third], unplanned), [0, 0, 0])
+      yield* cluster.crash(successor)
+      yield* during(Effect.void, 5000)
+      assert.deepStrictEqual(yield* Effect.forEach([leader, third], unplanned), [1, 1])
+    }))
 })
