@@ -72,7 +72,7 @@ describeInBrowser("the page Members", () => {
           await page.getByRole("dialog").getByLabel("Allow changes").check()
           await page.getByRole("button", { name: "Add n4" }).click()
           await page.getByRole("dialog").waitFor({ state: "detached" })
-          await rowOf(page, "n4").getByText("has not answered yet").waitFor()
+          await rowOf(page, "n4").getByText("does not answer").waitFor()
         })
         yield* startAsShown(page)
         yield* Effect.promise(async () => {
@@ -106,7 +106,7 @@ describeInBrowser("the page Members", () => {
           await page.keyboard.press("Space")
           await tabTo(page, "button", "Add n7")
           await page.keyboard.press("Enter")
-          await rowOf(page, "n7").getByText("has not answered yet").waitFor()
+          await rowOf(page, "n7").getByText("does not answer").waitFor()
           // The focus returns to where it was before the dialog.
           await page.getByRole("button", { name: "Add a server…" }).and(page.locator(":focus")).waitFor()
         })

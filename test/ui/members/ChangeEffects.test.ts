@@ -6,7 +6,8 @@ import {
   describeVoters,
   judge,
   notesOn,
-  type Situation
+  type Situation,
+  withFaults
 } from "../../../src/ui/dashboard/members/ChangeEffects.ts"
 import type { Voters } from "../../../src/ui/dashboard/members/MemberChange.ts"
 
@@ -41,6 +42,11 @@ describe("Effects", () => {
     [{ separated: [["n4", "n5"] as const] }, "3 of 5 voters must run and n4 is cut off from n5, so 1 may fail."]
   ])("counts the faults %j when it says how many may fail", (faults, text) => {
     assert.strictEqual(describeQuorum(voters("n1 n2 n3 n4 n5"), true, { ...noFaults, ...faults }), text)
+  })
+
+  it("counts a server that has failed since the leader sent its preview", () => {
+    const preview = { before: voters("n1 n2 n3"), after: voters("n1 n2 n3", "n4") }
+    assert.include(describeVoters(withFaults(preview, { ...noFaults, failed: ["n2"] })), "none may fail")
   })
 
   it("compares the quorum and the failures before and after", () => {

@@ -8,12 +8,12 @@ const joining: Member = { id: "n4", url: "http://n4", role: "joining" }
 const progress = (matchIndex: number, contactAgeMs: number | null, fields: Partial<ServerStatus> = {}) => {
   const followers = [{ id: "n4", progress: "Replicate", matchIndex, contactAgeMs } as const]
   const leaderStatus = status("n1", { role: "Leader", prevLogIndex: 1000, lastLogIndex: 2000, followers, ...fields })
-  return progressOf(joining, { leaderStatus, silent: new Set() })
+  return progressOf(joining, { leaderStatus, silent: new Set(contactAgeMs === null ? ["n4"] : []) })
 }
 
 describe("Progress", () => {
   it("says how much of the log a new server has", () => {
-    assert.deepStrictEqual(progress(0, null), { text: "has not answered yet", share: undefined, hasAnswered: false })
+    assert.deepStrictEqual(progress(0, null), { text: "does not answer", share: undefined, hasAnswered: false })
     assert.deepStrictEqual(progress(1250, 10), { text: "has 25 % of the data", share: 0.25, hasAnswered: true })
     assert.deepStrictEqual(progress(2000, 10), { text: "up to date", share: undefined, hasAnswered: true })
   })
@@ -28,7 +28,7 @@ describe("Progress", () => {
     assert.strictEqual(progress(1990, 10, { keptVoters: { ...keptVoters, ready: ["n4"] } }).text, "up to date")
     assert.strictEqual(
       progress(0, null, { keptVoters: { ...keptVoters, silent: [{ id: "n4", leftMs: 9000 }] } }).text,
-      "has not answered yet; n4 is removed in 9 s, unless it answers the leader"
+      "does not answer; n4 is removed in 9 s, unless it answers the leader"
     )
   })
 

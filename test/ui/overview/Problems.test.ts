@@ -67,6 +67,18 @@ describe("the most serious problem of a cluster", () => {
     )
   })
 
+  it("is no step of a transfer, unless the transfer takes too long", () => {
+    const waiting = (leaderlessMs: number) => ({ term: 8, leader: null, leaderlessMs, transfer: "Pending" } as const)
+    const following = { term: 8, leader: { id: "n2", url: null }, transfer: "Done" } as const
+    const steps = [
+      view([up("n1", waiting(5)), up("n2"), up("n3")], null),
+      view([up("n1", following), up("n2"), up("n3")], null),
+      view([up("n1", { role: "Leader" }), up("n2", following), up("n3")], "n2")
+    ]
+    assert.deepStrictEqual(steps.flatMap(findProblems), [])
+    assert.include(worst(view(["n1", "n2", "n3"].map((id) => up(id, waiting(9000))), null)), "fail: No leader")
+  })
+
   it("is a leader that doesn't know of its successor", () => {
     assert.strictEqual(
       worst(view([up("n1", { role: "Leader", term: 7 }), up("n2"), up("n3")], "n2")),

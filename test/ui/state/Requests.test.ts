@@ -1,6 +1,7 @@
 /** Tests the connections of a page, with a document and a server that the test controls. */
 import { afterEach, assert, beforeEach, it, vi } from "@effect/vitest"
 import {
+  check,
   json,
   RequestFailed,
   type ServerSentEvent,
@@ -44,7 +45,7 @@ const fetchFake = (_: string, { headers, signal }: { headers: Record<string, str
 }
 
 /** A pause of the process can use up the default limit of one second. */
-const until = <A>(check: () => A): Promise<A> => vi.waitFor(check, { timeout: 30_000, interval: 5 })
+const until = <A>(probe: () => A): Promise<A> => vi.waitFor(probe, { timeout: 30_000, interval: 5 })
 
 const connection = (number: number): Promise<Connection> =>
   until(() => connections[number - 1] ?? assert.fail(`there are ${connections.length} connections`))
@@ -151,4 +152,16 @@ it("doesn't know the outcome of a change if the connection is lost within the an
 
 it("leaves the advice on repeating out of a reason, because each dialog gives its own", () => {
   assert.strictEqual(new RequestFailed(504, outcomeUnknown).reason, "the request was not confirmed in time")
+})
+
+it.each(["NoLeader", "NotLeader", "Overloaded", "ReadUnconfirmed", "Stopped", "Behind", "OutcomeUnknown"])(
+  "explains %s in words if the server sends no message",
+  (_tag) => assert.notInclude(new RequestFailed(503, { _tag }).reason, _tag)
+)
+
+it("reports an unknown outcome if a proxy has lost the server", async () => {
+  const error = await check(new Response("<h1>Bad Gateway</h1>", { status: 502 })).catch((error: unknown) => error)
+  assert.instanceOf(error, RequestFailed)
+  assert.strictEqual(error.outcome, "unknown")
+  assert.include(error.reason, "HTTP status 502")
 })

@@ -33,6 +33,15 @@ const compareFailures = (before: number, after: number): string => {
 
 const isSame = (a: Voters, b: Voters): boolean => a.voters.length === b.voters.length
 
+/**
+ * Recounts how many voters may fail with the faults that the header shows. The leader's numbers
+ * date from the moment of the preview, and a server may have failed or returned since.
+ */
+export const withFaults = ({ after, before }: Preview, faults: Tolerance.Faults): Preview => ({
+  before: Tolerance.summarize(before, faults),
+  after: Tolerance.summarize(after, faults)
+})
+
 /** Example: "3 of 4 servers must then run; still only 1 may fail." */
 export const describeVoters = ({ after, before }: Preview): string => {
   const noun = after.learners.length === 0 ? "servers" : "voters"

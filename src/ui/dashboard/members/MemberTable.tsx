@@ -29,7 +29,8 @@ const Row = ({ choose, member, situation }: {
 }): VNode => {
   const { id, role, url } = member
   const { hasAnswered } = progressOf(member, situation)
-  const isNew = !hasAnswered && url !== null && (role === "joining" || role === "learner")
+  const mayBeNew = !hasAnswered && situation.silent.has(id) && url !== null &&
+    (role === "joining" || role === "learner")
   const server = { id, url: url ?? "", becomes: role === "learner" ? "learner" : "voter" } as const
   return (
     <>
@@ -61,11 +62,11 @@ const Row = ({ choose, member, situation }: {
           </div>
         </td>
       </tr>
-      {isNew ?
+      {mayBeNew ?
         (
           <tr class="start">
             <td colSpan={5}>
-              <p>{id} has not answered yet. If it doesn't run, start it on its machine:</p>
+              <p>If {id} is a new server, start it on its machine:</p>
               <Command text={startCommand(server, joinTargets(situation), situation.needs)} />
             </td>
           </tr>

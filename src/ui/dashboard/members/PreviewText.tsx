@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import type { Member } from "../../../services/status/ServerStatus.ts"
 import { type RequestFailed, toFailure } from "../state/Requests.ts"
-import { describeVoters, judge, notesOn, type Situation } from "./ChangeEffects.ts"
+import { describeVoters, judge, notesOn, type Situation, withFaults } from "./ChangeEffects.ts"
 import { type MemberChange, type Preview, preview } from "./MemberChange.ts"
 
 export type Asked =
@@ -60,9 +60,9 @@ export const usePreview = (
 /**
  * Returns why a request failed. Leaves out whether it took effect, because the caller says that.
  */
-const reasonOf = ({ message, status, tag }: RequestFailed): string => {
+const reasonOf = ({ message, status }: RequestFailed): string => {
   if (status === 403) return "the role of your token doesn't allow changes of the members"
-  return tag === "NoLeader" ? "the cluster has no leader" : withoutOutcome(message).replace(/\.$/, "")
+  return withoutOutcome(message).replace(/\.$/, "")
 }
 
 export const PreviewText = ({ asked, change, situation }: {
@@ -79,7 +79,7 @@ export const PreviewText = ({ asked, change, situation }: {
     <>
       {asked.found === undefined ? null : (
         <p>
-          <strong>{describeVoters(asked.found)}</strong>
+          <strong>{describeVoters(withFaults(asked.found, situation.faults))}</strong>
         </p>
       )}
       {verdict === undefined ? null : <p class={verdict.isSafe ? "notice ok" : "notice"}>{verdict.text}</p>}

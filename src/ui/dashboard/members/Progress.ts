@@ -10,7 +10,7 @@ export interface Progress {
    * catches up.
    */
   readonly share: number | undefined
-  /** True if the leader has heard from the member. */
+  /** True if the leader has heard from the member since its election. */
   readonly hasAnswered: boolean
 }
 
@@ -43,8 +43,8 @@ export const progressOf = (
   if (leader === undefined) return state(silent.has(id) ? "does not answer" : "runs")
   const reason = leader.peers?.find((peer) => peer.id === id && peer.problem === "Unwanted")?.reason
   if (typeof reason === "string") return state(`cannot join: ${reason}`)
-  if (!hasAnswered) return state(`has not answered yet${fateOf(leader, id)}`)
   if (silent.has(id)) return state(`does not answer${fateOf(leader, id)}`)
+  if (!hasAnswered) return state(`runs${fateOf(leader, id)}`)
   const behind = ClusterHealth.behind(leader, id) ?? 0
   const isSent = leader.sending.some(({ to }) => to === id)
   // A spare is a member that waits to replace a voter, and has the role "joining" until then. Use

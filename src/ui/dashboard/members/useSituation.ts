@@ -45,7 +45,7 @@ export const useSituation = (): Members | undefined => {
       members.map(({ id }) => id).filter((id) => isUp(id) && !ClusterHealth.isStoring(answers.leader, id))
     ),
     faults: ClusterHealth.findFaults(answers),
-    silent: new Set(members.map(({ id }) => id).filter((id) => id !== view.leader && !isUp(id)))
+    silent: new Set(members.map(({ id }) => id).filter((id) => !isUp(id)))
   }
 }
 

@@ -118,6 +118,9 @@ export const tell = (events: ReadonlyArray<ClusterEvent>, view: ClusterView): Re
     const before = reigns[at - 1]
     const reign = reigns[at]
     if (kind !== "Leader" || reign === undefined) return undefined
+    if (event.isTransfer === true) {
+      return `${before?.server ?? "The previous leader"} handed the leadership to ${reign.server}. No write is lost.`
+    }
     return before === undefined
       ? explainFirst(reign, view.servers.length < 2)
       : explainChange(before, reign, outages, view.timeMs)

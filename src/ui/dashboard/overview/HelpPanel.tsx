@@ -6,15 +6,24 @@ import { linkTo } from "../state/Route.ts"
 import { explanations, type Topic } from "./Help.ts"
 import { findProblems, presentTopic } from "./Problems.ts"
 
-export const HelpPanel = ({ topic: asked, view }: {
+export const HelpPanel = ({ isLost, topic: asked, view }: {
   readonly topic: Topic
   readonly view: ClusterView | undefined
+  /** True if the page has lost its server. */
+  readonly isLost: boolean
 }): VNode => {
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => heading.current?.focus(), [asked])
   const topic = view === undefined ? asked : presentTopic(view, asked)
   const { meaning, page, steps, title } = explanations[topic]
   const found = view === undefined ? [] : findProblems(view).filter((problem) => problem.topic === topic)
+  const isPresent = asked === "page-lost" ? isLost : found.length > 0
+  // Close when the problem ends. A panel that was opened without its problem stays open.
+  const wasPresent = useRef(false)
+  useEffect(() => {
+    if (wasPresent.current && !isPresent) location.replace(linkTo(""))
+    wasPresent.current = isPresent
+  }, [isPresent])
   const todo = [...new Set([...found.flatMap((problem) => problem.advice ?? []), ...steps])]
   return (
     <section class="panel help" aria-labelledby="help-title">

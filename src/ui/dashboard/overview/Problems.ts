@@ -19,6 +19,9 @@ const capitalized = (text: string): string => text.charAt(0).toUpperCase() + tex
 /** Returns how many more servers may fail. */
 export const mayFail = (view: ClusterView): number => ClusterHealth.failuresTolerated(toAnswers(view))
 
+/** Returns true while the leadership is being handed to another server. */
+export const isTransferring = (view: ClusterView): boolean => ClusterHealth.isTransferring(toAnswers(view))
+
 /** Returns the number of voters in the configuration in force. */
 export const countVoters = (view: ClusterView): number =>
   ClusterHealth.findConfiguration(toAnswers(view)).configuration.voters.length

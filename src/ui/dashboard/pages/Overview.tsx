@@ -74,7 +74,9 @@ export const Overview = (): VNode => {
   const { events, limits, view } = useCluster()
   const lost = useLostServer()
   const { page, rest } = useRoute()
-  const help = page === "help" && isTopic(rest) ? <HelpPanel topic={rest} view={view} /> : null
+  const help = page === "help" && isTopic(rest)
+    ? <HelpPanel key={rest} topic={rest} view={view} isLost={lost !== undefined} />
+    : null
   if (view === undefined) {
     return (
       <>

@@ -1,6 +1,5 @@
 /** The header of every page: the state of the cluster in one sentence, key figures and links. */
 import type { ComponentChildren, VNode } from "preact"
-import { useEffect, useRef } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
 import { figure, termColor } from "../overview/Numbers.ts"
 import {
@@ -8,6 +7,7 @@ import {
   describeHealthy,
   findProblems,
   isIncomplete,
+  isTransferring,
   mayFail,
   type Problem
 } from "../overview/Problems.ts"
@@ -40,11 +40,12 @@ const Figures = ({ view }: { readonly view: ClusterView }): VNode => {
   const term = Math.max(0, ...view.servers.map(({ status }) => status?.term ?? 0))
   const all = countVoters(view)
   const left = mayFail(view)
+  const nobody = isTransferring(view) ? "changing" : <span class="fail">none</span>
   if (all === 0) return <span class="muted">{view.viewedFrom} is not part of a cluster</span>
   return (
     <dl>
       <Figure title="Leader">
-        {view.leader === null ? <span class="fail">none</span> : (
+        {view.leader === null ? nobody : (
           <>
             <span class="dot" style={{ background: termColor(term) }} aria-hidden="true" /> {view.leader}
           </>
@@ -75,11 +76,10 @@ const OtherServers = ({ servers, viewedFrom }: ClusterView): VNode => (
   </>
 )
 
-const Sentence = ({ view }: { readonly view: ClusterView }): VNode => {
-  const lost = useLostServer()
+const Sentence = ({ lost, view }: { readonly view: ClusterView; readonly lost: Problem | undefined }): VNode => {
   const [found] = findProblems(view)
   const problem: Problem | undefined = lost ?? found
-  const isPartial = lost === undefined && view.leader === null && countVoters(view) > 1
+  const isPartial = lost === undefined && found !== undefined && view.leader === null && countVoters(view) > 1
   return (
     <div class={`sentence ${problem?.level ?? "ok"}`}>
       <p>
@@ -118,39 +118,30 @@ interface Links {
   readonly shown: string
 }
 
-/**
- * The links to the pages. On a narrow screen they scroll, so this moves the current link into view.
- */
-const Pages = ({ pages, shown }: Links): VNode => {
-  const nav = useRef<HTMLElement>(null)
-  useEffect(() => {
-    const link = nav.current?.querySelector<HTMLElement>("[aria-current]")
-    if (nav.current === null || !link) return
-    nav.current.scrollLeft = link.offsetLeft - (nav.current.clientWidth - link.offsetWidth) / 2
-  }, [shown])
-  return (
-    <nav ref={nav} aria-label="Pages">
-      {pages.map(([path, title]) => (
-        <a key={path} href={linkTo(path)} aria-current={path === shown ? "page" : undefined}>{title}</a>
-      ))}
-    </nav>
-  )
-}
+const Pages = ({ pages, shown }: Links): VNode => (
+  <nav aria-label="Pages">
+    {pages.map(([path, title]) => (
+      <a key={path} href={linkTo(path)} aria-current={path === shown ? "page" : undefined}>{title}</a>
+    ))}
+  </nav>
+)
 
 export const Header = ({ pages, shown }: Links): VNode => {
   const { view } = useCluster()
+  const lost = useLostServer()
   useRecorder()
   return (
-    <header class="bar">
+    <header class={lost === undefined ? "bar" : "bar outdated"}>
       <div class="summary">
         <h1 title={view === undefined ? undefined : `Cluster ${view.clusterId}`}>
           Titan <span class="muted">{view?.clusterId}</span>
         </h1>
+        {lost !== undefined && <strong class="fail">Outdated</strong>}
         {view === undefined ? <span class="muted">Connecting…</span> : <Figures view={view} />}
         <AllowChanges />
       </div>
       <TokenRights />
-      {view !== undefined && <Sentence view={view} />}
+      {view !== undefined && <Sentence view={view} lost={lost} />}
       <Pages pages={pages} shown={shown} />
     </header>
   )

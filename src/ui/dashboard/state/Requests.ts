@@ -6,6 +6,18 @@ import { databaseReason } from "../../../features/sql/model/ReleasedTexts.ts"
 import { unconfirmedAdvice, withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import * as Connection from "./Connection.ts"
 
+/** Explains the errors that a server may send without a message. */
+const reasons: Readonly<Record<string, string>> = {
+  NoLeader: "the cluster has no leader, and more than half of its servers must run to elect one",
+  NotLeader: "the leader has just changed",
+  Overloaded: "the server has too many requests at the moment",
+  ReadUnconfirmed: "the leader could not confirm that it still leads",
+  Stopped: "the server is shutting down",
+  Behind: "the server has not caught up with the cluster yet",
+  OutcomeUnknown: "no majority of the servers has confirmed the change in time",
+  Unreachable: "the server of this page does not answer"
+}
+
 /** An answer that is an error. `outcome` says whether a change may have been made. */
 export class RequestFailed extends Error {
   override readonly name = "RequestFailed"
@@ -24,7 +36,7 @@ export class RequestFailed extends Error {
       readonly outcome?: "not-applied" | "unknown"
     }
   ) {
-    super(message === "" ? _tag : message)
+    super(message || (reasons[_tag] ?? `the request has failed with the error ${_tag}`))
     this.status = status
     this.tag = _tag
     this.outcome = outcome
@@ -75,16 +87,21 @@ export const token = {
 const authorization = (): Record<string, string> => token.get() === "" ? {} : { authorization: `Bearer ${token.get()}` }
 
 const unreachable = (method: string): RequestFailed =>
-  new RequestFailed(0, {
-    message: "the server of this page does not answer",
-    ...(method === "GET" ? {} : { outcome: "unknown" })
-  })
+  new RequestFailed(0, method === "GET" ? {} : { outcome: "unknown" })
 
 /** Throws `RequestFailed` for an answer that is an error. */
 export const check = async (response: Response): Promise<Response> => {
   if (response.ok) return response
-  const body: unknown = await response.json().catch(() => ({}))
-  throw new RequestFailed(response.status, typeof body === "object" && body !== null ? body : {})
+  const { status } = response
+  const body: unknown = await response.json().catch(() => undefined)
+  if (typeof body === "object" && body !== null && ("_tag" in body || "message" in body)) {
+    throw new RequestFailed(status, body as object)
+  }
+  // Other answers usually come from a proxy, which may have passed the request on before it failed.
+  throw new RequestFailed(status, {
+    message: `the server of this page, or a proxy before it, has answered with HTTP status ${status}`,
+    ...(status >= 500 ? { outcome: "unknown" } : {})
+  })
 }
 
 export interface RequestOptions {
