@@ -1,14 +1,17 @@
 /**
  * Signs users in with a password, and gives them a signed cookie. Every server has the secret, so
  * each accepts the cookies of the others.
+ *
+ * Scripts can't read that cookie, and it is valid only together with a second one, the session's
+ * random id. The page deletes the id to sign out, which needs no server, and all tabs can see that.
  */
 import { Clock, Effect, Layer, Redacted, Schema } from "effect"
 import { Cookies, HttpRouter, HttpServerRequest, HttpServerResponse } from "effect/http"
-import { createHmac, hash, timingSafeEqual } from "node:crypto"
+import { createHmac, hash, randomUUID, timingSafeEqual } from "node:crypto"
 import * as Config from "./config.ts"
-import { Auth, SignedOut, TooManyCalls, User } from "./protocol.ts"
+import { Auth, sessionCookie, SignedOut, TooManyCalls, User } from "./protocol.ts"
 
-const cookieName = "auction"
+const signedCookie = "auction"
 const lifetimeMs = 12 * 60 * 60_000
 
 /** The open calls of a user on one server. Otherwise one user could take all its subscriptions. */
@@ -22,24 +25,25 @@ const sessions = Effect.gen(function*() {
   const users = Object.entries(yield* Config.users)
   const passwords = new Map(users.map(([user, password]) => [user, Redacted.value(password)]))
   // The signature covers the password, so that a new password ends the user's sessions.
-  const cookieOf = (user: string, untilMs: number) => {
-    const signature = createHmac("sha256", secret).update(JSON.stringify([user, untilMs, passwords.get(user)]))
-    return `${user}.${untilMs}.${signature.digest("base64url")}`
+  const cookieOf = (user: string, untilMs: number, session: string) => {
+    const signed = JSON.stringify([user, untilMs, session, passwords.get(user)])
+    return `${user}.${untilMs}.${createHmac("sha256", secret).update(signed).digest("base64url")}`
   }
   return {
-    signIn: (user: string, password: string, nowMs: number) =>
+    signIn: (user: string, password: string, session: string, nowMs: number) =>
       isSame(password, passwords.get(user) ?? "") && passwords.has(user)
-        ? cookieOf(user, nowMs + lifetimeMs)
+        ? cookieOf(user, nowMs + lifetimeMs, session)
         : undefined,
-    userOf: (cookie: string, nowMs: number) => {
+    userOf: (header: string, nowMs: number) => {
+      const { [sessionCookie]: session = "", [signedCookie]: cookie = "" } = Cookies.parseHeader(header)
       const [user = "", until] = cookie.split(".")
-      const isValid = passwords.has(user) && nowMs < Number(until) && isSame(cookie, cookieOf(user, Number(until)))
-      return isValid ? user : undefined
+      const isCurrent = passwords.has(user) && nowMs < Number(until)
+      return isCurrent && isSame(cookie, cookieOf(user, Number(until), session)) ? user : undefined
     }
   }
 })
 
-/** Checks the cookie at the start of each call, and counts the call until it ends. */
+/** Checks the cookies at the start of each call, and counts the call until it ends. */
 export const AuthLive = Layer.effect(
   Auth,
   Effect.gen(function*() {
@@ -48,8 +52,7 @@ export const AuthLive = Layer.effect(
     const calls = new Map<string, number>()
     const count = (user: string, more: number) => Effect.sync(() => calls.set(user, (calls.get(user) ?? 0) + more))
     return (handler, { headers }) => {
-      const cookie = Cookies.parseHeader(headers["cookie"] ?? "")[cookieName] ?? ""
-      const user = userOf(cookie, clock.currentTimeMillisUnsafe())
+      const user = userOf(headers["cookie"] ?? "", clock.currentTimeMillisUnsafe())
       if (user === undefined) return Effect.fail(new SignedOut())
       if ((calls.get(user) ?? 0) >= callsMax) return Effect.fail(new TooManyCalls())
       const call = Effect.provideService(handler, User, user)
@@ -76,15 +79,19 @@ const Form = Schema.Struct({ user: Schema.String, password: Schema.String })
 export const LoginLive = HttpRouter.use(Effect.fnUntraced(function*(router) {
   const { signIn } = yield* sessions
   const secure = (yield* Config.origins).some((origin) => origin.startsWith("https:"))
-  const goHome = (cookie: string, maxAge: number) =>
-    HttpServerResponse.redirect("/", { status: 303 }).pipe(
-      HttpServerResponse.setCookieUnsafe(cookieName, cookie, { httpOnly: true, sameSite: "strict", secure, maxAge })
-    )
+  const options = { path: "/", secure, maxAge: lifetimeMs }
   const login = Effect.gen(function*() {
     const { password, user } = yield* HttpServerRequest.schemaBodyUrlParams(Form)
-    const cookie = signIn(user, password, yield* Clock.currentTimeMillis)
-    return cookie === undefined ? HttpServerResponse.redirect("/#wrong", { status: 303 }) : goHome(cookie, lifetimeMs)
+    const session = randomUUID()
+    const cookie = signIn(user, password, session, yield* Clock.currentTimeMillis)
+    // A page whose first server has died signs in at another one. `fromOwnPage` checks its origin.
+    const { origin = "" } = (yield* HttpServerRequest.HttpServerRequest).headers
+    const headers = { "access-control-allow-origin": origin, "access-control-allow-credentials": "true" }
+    if (cookie === undefined) return HttpServerResponse.empty({ status: 401, headers })
+    return HttpServerResponse.empty({ headers }).pipe(
+      HttpServerResponse.setCookieUnsafe(signedCookie, cookie, { ...options, httpOnly: true, sameSite: "strict" }),
+      HttpServerResponse.setCookieUnsafe(sessionCookie, session, { ...options, sameSite: "lax" })
+    )
   })
   yield* router.add("POST", "/login", yield* fromOwnPage(login))
-  yield* router.add("POST", "/logout", yield* fromOwnPage(Effect.succeed(goHome("", 0))))
 }))

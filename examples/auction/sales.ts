@@ -1,7 +1,7 @@
 /**
  * Posts each sale to `WEBHOOK_URL` until the receiver answers with 2xx, or logs it if there is no
- * such URL. A sale can arrive again after a crash, so the receiver must drop a request whose header
- * `Idempotency-Key` it knows.
+ * such URL. A sale can arrive again after a crash or a timeout, so the receiver must drop a request
+ * whose header `Idempotency-Key` it knows.
  */
 import { Effect, Layer, Option } from "effect"
 import { FetchHttpClient, HttpBody, HttpClient } from "effect/http"

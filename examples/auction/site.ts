@@ -12,11 +12,11 @@ const files = [
 
 export const SiteLive = HttpRouter.use(Effect.fnUntraced(function*(router) {
   const origins = yield* Config.origins
-  const sockets = origins.map((origin) => origin.replace("http", "ws")).join(" ")
+  const servers = origins.flatMap((origin) => [origin, origin.replace("http", "ws")]).join(" ")
   const headers = {
     "cache-control": "no-cache",
     "content-security-policy":
-      `default-src 'self'; img-src 'self' data:; connect-src 'self' ${sockets}; frame-ancestors 'none'`
+      `default-src 'self'; img-src 'self' data:; connect-src 'self' ${servers}; frame-ancestors 'none'`
   }
   for (const [path, file, contentType] of files) {
     const body = readFileSync(new URL(file, import.meta.url))

@@ -55,14 +55,20 @@ const recordPrices = `
     for (const { addedNodes: [text] } of changes) prices.push(Number(text.data.replace(/\\D/g, "")))
   }).observe(price, { childList: true })`
 
+const enter = async (page: Page, user: string, password: string = `password-of-${user}`): Promise<void> => {
+  await page.getByLabel("Name").fill(user)
+  await page.getByLabel("Password").fill(password)
+  await page.getByRole("button", { name: "Sign in" }).click()
+}
+
+const signOut = (page: Page): Promise<void> => page.getByRole("button", { name: "Sign out" }).click()
+
 const signIn = Effect.fnUntraced(function*(url: string, user: string) {
   const { page, problems } = yield* Browser.pageOf(browser())
   page.setDefaultTimeout(90_000)
   yield* Effect.promise(async () => {
     await page.goto(url)
-    await page.getByLabel("Name").fill(user)
-    await page.getByLabel("Password").fill(`password-of-${user}`)
-    await page.getByRole("button", { name: "Sign in" }).click()
+    await enter(page, user)
     await page.getByRole("button", { name: "Sign out" }).waitFor()
   })
   return { page, problems, user, accepted: [] as Array<number> }
@@ -93,8 +99,8 @@ const bid = async (page: Page, dollars: number): Promise<boolean> => {
   await page.getByLabel("Your bid").fill(String(dollars))
   await page.getByRole("button", { name: "Bid", exact: true }).click()
   const reply = await page.locator("#reply", { hasNotText: "Sending" }).textContent() ?? ""
-  assert.match(reply, /is accepted|Bid at least/)
-  return reply.includes("is accepted")
+  assert.match(reply, /was accepted|has been outbid|was too low/)
+  return !reply.includes("was too low")
 }
 
 describeInBrowser("the auction in a browser", () => {
@@ -180,23 +186,81 @@ describeInBrowser("the auction in a browser", () => {
       })
     }), 240_000)
 
-  it.live("a page sends nothing in the name of a user who has signed in in another tab", () =>
+  it.live(
+    "keeps links and names, updates its messages, and signs out all tabs without their first server",
+    () =>
+      Effect.gen(function*() {
+        const servers = yield* Servers.make(3, yield* Servers.copy)
+        const [first, second = "", third = ""] = servers.urls
+        const { page: eve } = yield* signIn(second, "eve")
+        const { page: bob } = yield* signIn(third, "bob")
+        const { page: ada, problems } = yield* Browser.pageOf(browser())
+        const otherTab = yield* Effect.promise(() => ada.context().newPage())
+        const warning = (hasText: string) => ada.locator(".warning", { hasText }).waitFor()
+
+        yield* Effect.promise(async () => {
+          await ada.goto(`${first}/#1`)
+          await enter(ada, "ada", "wrong")
+          await warning("The name or the password is wrong.")
+          assert.strictEqual(await ada.getByLabel("Name").inputValue(), "ada")
+          await enter(ada, "ada")
+          await warning("There is no such lot.")
+
+          await eve.getByLabel("Title").fill("   ")
+          assert.strictEqual(await eve.locator("#item:invalid").count(), 1)
+          await sell(eve, "A lamp")
+          await ada.getByRole("heading", { name: "A lamp" }).waitFor()
+          assert.isFalse(await ada.getByText("There is no such lot.").isVisible())
+
+          await bob.getByRole("link", { name: "A lamp" }).click()
+          assert.isTrue(await bid(ada, 2))
+          assert.strictEqual(await ada.locator("#reply.warning").count(), 0)
+          await bid(bob, 3)
+          await warning("Your bid of $2.00 for lot 1 has been outbid.")
+          await bid(ada, 3)
+          await warning("Bid at least $3.01.")
+          await bid(bob, 4)
+          await warning("Bid at least $4.01.")
+
+          await otherTab.goto(`${second}/#1`)
+          await otherTab.getByLabel("Your bid").fill("9")
+        })
+
+        yield* servers.stop(0, "SIGKILL")
+        yield* Effect.promise(async () => {
+          // This bid leaves in the same tick as the sign-out, before the tab's timer can notice it.
+          await otherTab.evaluate(`for (const id of ["#logout", "#bid button"]) document.querySelector(id).click()`)
+          for (const tab of [ada, otherTab]) await tab.getByRole("button", { name: "Sign in" }).waitFor()
+        })
+
+        // The form for signing in must outlive its server too.
+        yield* servers.start(0)
+        const moved = ada.waitForEvent("websocket")
+        yield* servers.stop(servers.urls.indexOf(new URL(ada.url()).origin), "SIGKILL")
+        yield* Effect.promise(async () => {
+          await moved
+          await enter(ada, "ada")
+          for (const tab of [ada, otherTab]) await tab.getByRole("heading", { name: "A lamp" }).waitFor()
+          assert.strictEqual(await ada.textContent("#bids"), "3 bids")
+          await signOut(ada)
+          await otherTab.getByRole("button", { name: "Sign in" }).waitFor()
+          assert.deepStrictEqual(problems, [])
+        })
+      }),
+    120_000
+  )
+
+  it.live("a page follows a sign-in as another user in another tab", () =>
     Effect.gen(function*() {
       const servers = yield* Servers.make(1, yield* Servers.copy)
       const [origin] = servers.urls
       const { page } = yield* signIn(origin, "ada")
       const form = { user: "bob", password: "password-of-bob" }
-      yield* Effect.promise(() => page.request.post(`${origin}/login`, { form, headers: { origin } }))
-      yield* servers.stop(0, "SIGKILL")
-      yield* servers.start(0)
       yield* Effect.promise(async () => {
-        await page.getByLabel("Title").fill("Ada's lamp")
-        await page.getByLabel("Starting price").fill("1")
-        await page.getByRole("button", { name: "Open the lot" }).click()
-        await page.locator("#me, #about", { hasText: "bob" }).waitFor()
-        assert.strictEqual(await page.textContent("#me"), "bob")
+        await page.request.post(`${origin}/login`, { form, headers: { origin } })
+        await page.locator("#me", { hasText: "bob" }).waitFor()
         await sell(page, "Bob's lamp")
         assert.strictEqual(await page.textContent("#about"), "Lot 1, offered by bob")
       })
-    }), 120_000)
+    }), 240_000)
 })

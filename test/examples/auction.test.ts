@@ -29,8 +29,8 @@ const call = async (url: string, cookie: string, tag: string, payload: unknown =
 }
 
 const cookieUntil = (untilMs: number, key: string = secret, { password, user }: Partial<typeof ada> = ada) =>
-  `auction=${user}.${untilMs}.${
-    createHmac("sha256", key).update(JSON.stringify([user, untilMs, password])).digest("base64url")
+  `auction-session=id; auction=${user}.${untilMs}.${
+    createHmac("sha256", key).update(JSON.stringify([user, untilMs, "id", password])).digest("base64url")
   }`
 
 it.live("a copy of the auction has no type errors", () =>
@@ -49,18 +49,27 @@ it.live("the auction lets in only its users, from its own page", () =>
       assert.strictEqual((await signIn(url, ada, foreign)).status, 403)
       const huge = await signIn(url, { ...ada, more: "x".repeat(20_000) }).then(({ status }) => status, () => "closed")
       assert.oneOf(huge, [400, 413, "closed"])
-      const header = (await signIn(url, ada)).headers.get("set-cookie") ?? ""
-      assert.match(header, /^auction=ada\..*; HttpOnly; SameSite=Strict$/)
-      const [cookie = ""] = header.split(";")
+      const [signed = "", session = ""] = (await signIn(url, ada)).headers.getSetCookie()
+      assert.match(signed, /^auction=ada\..*; HttpOnly; SameSite=Strict$/)
+      const cookie = [signed, session].map((header) => header.split(";")[0]).join("; ")
+      for (const rest of ["", "; auction-session=another"]) {
+        assert.include(await call(url, signed.split(";")[0] + rest, "Me"), "SignedOut")
+      }
 
       const later = Date.now() + 600_000
       for (const good of [cookie, cookieUntil(later)]) assert.include(await call(url, good, "Me"), `"value":"ada"`)
       const ofNobody = cookieUntil(later, secret, { user: "nobody" })
-      for (const bad of ["", cookie.replace("ada", "bob"), cookieUntil(1), cookieUntil(later, "another"), ofNobody]) {
+      for (
+        const bad of ["", cookie.replace("=ada.", "=bob."), cookieUntil(1), cookieUntil(later, "another"), ofNobody]
+      ) {
         assert.include(await call(url, bad, "Me"), "SignedOut")
       }
       assert.include(await call(url, cookie, "Me", null, foreign), "403")
       assert.strictEqual(await call(url, cookie, "Me", "x".repeat(20_000)), "1009")
+
+      for (const title of ["  ", "\u200b"]) {
+        assert.include(await call(url, cookie, "Open", { key: "0", title, cents: 1, minutes: 5 }), "Failure")
+      }
 
       // A request that names another user still counts as the cookie's.
       await call(url, cookie, "Open", { user: "bob", key: "1", title: "A lamp", cents: 1, minutes: 5 })

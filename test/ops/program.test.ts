@@ -54,7 +54,7 @@ const openLot = (site: string, key: string) =>
       body,
       signal
     })
-    const [cookie = ""] = login.headers.get("set-cookie")?.split(";") ?? []
+    const cookie = login.headers.getSetCookie().map((header) => header.split(";")[0]).join("; ")
     const socket = new WebSocket(`${site}/socket`, { headers: { cookie, origin } })
     const payload = { key, title: "A lamp", cents: 1, minutes: 60 }
     socket.on(

@@ -5,6 +5,9 @@ import { Socket } from "effect/socket"
 import { MachineError } from "titan-raft/Machine"
 import { element } from "./view.ts"
 
+/** The address of the latest connection. The server that has sent the page may be dead by now. */
+export let server = location.origin
+
 /**
  * Each connection goes to the next address. In production there is only the load balancer's. In
  * development there is one for each server, and the cookie goes to all ports of its host.
@@ -16,7 +19,10 @@ const SocketLive = Layer.unwrap(Effect.promise(async () => {
   }
   const all = [...new Set([location.origin, ...origins])].filter((url) => new URL(url).hostname === location.hostname)
   let attempts = 0
-  return Socket.layerWebSocket(Effect.sync(() => `${all[attempts++ % all.length]}/socket`.replace("http", "ws")))
+  return Socket.layerWebSocket(Effect.sync(() => {
+    server = all[attempts++ % all.length] ?? location.origin
+    return `${server}/socket`.replace("http", "ws")
+  }))
 }))
 
 const showOffline = (isOffline: boolean) => Effect.sync(() => void (element("offline").hidden = !isOffline))

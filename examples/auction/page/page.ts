@@ -2,10 +2,11 @@
 import { Effect, FiberMap, Schedule, Stream } from "effect"
 import { RpcClient, type RpcClientError } from "effect/rpc"
 import * as LiveQuery from "titan-raft/LiveQuery"
-import { type Listing, positionOf } from "../auction.ts"
-import { Api, SignedOut } from "../protocol.ts"
-import { ConnectionLive, insist } from "./connection.ts"
-import { element, money, showLot, showLots, showTimes } from "./view.ts"
+import { type Listing, minimumBid, positionOf } from "../auction.ts"
+import { Api } from "../protocol.ts"
+import { ConnectionLive, insist, server } from "./connection.ts"
+import { checkSession, showLogin, signOut, watchSession } from "./session.ts"
+import { element, hideLot, money, noReply, type Reply, showLot, showLots, showReply, showTimes } from "./view.ts"
 
 type Client = RpcClient.FromGroup<typeof Api, RpcClientError.RpcClientError>
 type Task = Effect.Effect<unknown, { readonly _tag: string }>
@@ -17,13 +18,15 @@ const centsIn = (id: string) => Math.round(element<HTMLInputElement>(id).valueAs
 const chosenLot = () => Number(location.hash.match(/^#(\d{1,15})$/)?.[1] ?? 0)
 
 const followLot = (api: Client, me: string): Task => {
-  element("lot").hidden = true
-  element("reply").textContent = ""
+  hideLot()
   element<HTMLFormElement>("bid").reset()
   scrollTo(0, 0)
+  if (location.hash === "") return Effect.void
   return LiveQuery.follow(api.WatchLot({ lot: chosenLot() })).pipe(
     Stream.runForEach((lot) => Effect.sync(() => showLot(lot, me))),
-    Effect.catchTag("NoLot", () => Effect.void)
+    Effect.tapErrorTag("NoLot", () => Effect.sync(() => element("missing").hidden = false)),
+    // The error ends the stream, and the lot may be opened later.
+    Effect.retry({ while: ({ _tag }) => _tag === "NoLot", schedule: Schedule.spaced("2 seconds") })
   )
 }
 
@@ -52,43 +55,58 @@ const followLots = (api: Client, listing: typeof Listing.Type): Task => {
   )
 }
 
-/** If another tab signs in as somebody else, this page's next connection has their cookie. */
-const checkUser = (api: Client, me: string) =>
-  Effect.filterOrFail(api.Me(), (user) => user === me, () => new SignedOut())
+/** Sends a command only in this page's session. `Me` waits for a connection before that check. */
+const send = <A, E>(api: Client, command: Effect.Effect<A, E>) =>
+  insist(api.Me().pipe(Effect.andThen(checkSession), Effect.andThen(command)))
 
-const bid = (api: Client, me: string, key: string): Task => {
+const bid = (api: Client, key: string): Task => {
   const lot = chosenLot()
   const cents = centsIn("amount")
-  element("reply").textContent = "Sending your bid…"
-  return insist(Effect.andThen(checkUser(api, me), api.Bid({ key, lot, cents }))).pipe(
-    Effect.as(`Your bid of ${money(cents)} is accepted.`),
+  const yours = `Your bid of ${money(cents)} for lot ${lot}`
+  const warn = (text: string) => ({ text: `${yours} ${text}`, isWarning: true })
+  const accepted: Reply = (shown) =>
+    shown?.id === lot && shown.cents > cents ? warn("has been outbid.") : { text: `${yours} was accepted.` }
+  const tooLow = (minimum: number): Reply => (shown) =>
+    shown?.id === lot && !shown.isClosed
+      ? warn(`was too low. Bid at least ${money(Math.max(minimum, minimumBid(shown)))}.`)
+      : warn("was too low.")
+  showReply(() => ({ text: "Sending your bid…" }))
+  return send(api, api.Bid({ key, lot, cents })).pipe(
+    Effect.as(accepted),
     Effect.catchTags({
-      TooLow: ({ minimum }) => Effect.succeed(`Bid at least ${money(minimum)}.`),
-      Ended: () => Effect.succeed("Your bid came too late."),
+      TooLow: ({ minimum }) => Effect.succeed(tooLow(minimum)),
+      Ended: () => Effect.succeed(() => warn("came too late.")),
       // Even if this attempt was not applied, an earlier one may have been.
-      MachineError: () => Effect.succeed("Your bid could not be confirmed. Check who leads, and try again.")
+      MachineError: () => Effect.succeed(() => warn("could not be confirmed. Check who leads."))
     }),
-    Effect.flatMap((reply) => say("reply", lot === chosenLot() ? reply : `Lot ${lot}: ${reply}`))
+    Effect.map((reply) => {
+      showReply(reply)
+      element<HTMLFormElement>("bid").reset()
+    }),
+    Effect.onError(() => Effect.sync(() => showReply(noReply)))
   )
 }
 
-const sell = (api: Client, me: string, key: string): Task => {
-  const title = element<HTMLInputElement>("item").value
+const sell = (api: Client, key: string): Task => {
+  const title = element<HTMLInputElement>("item").value.trim()
   const minutes = Number(element<HTMLSelectElement>("minutes").value)
-  return Effect.map(
-    insist(Effect.andThen(checkUser(api, me), api.Open({ key, title, cents: centsIn("start"), minutes }))),
-    (id) => location.hash = `#${id}`
+  element("sell-problem").textContent = ""
+  return send(api, api.Open({ key, title, cents: centsIn("start"), minutes })).pipe(
+    Effect.map((id) => {
+      location.hash = `#${id}`
+      element<HTMLFormElement>("sell").reset()
+    }),
+    Effect.catchTag("MachineError", () => say("sell-problem", "Your lot could not be confirmed. Look under Newest."))
   )
 }
 
 /** Makes one key for each submission, and locks the form until the answer is there. */
-const submit = (id: string, send: (key: string) => Task): Task => {
+const submit = (id: string, task: (key: string) => Task): Task => {
   const fields = element<HTMLFieldSetElement>(`${id}-fields`)
   const focused = fields.querySelector<HTMLElement>(":focus")
   fields.disabled = true
   // Unlike this function, `crypto.randomUUID` is missing on pages without HTTPS.
-  return send(crypto.getRandomValues(new Uint32Array(4)).join("-")).pipe(
-    Effect.andThen(Effect.sync(() => element<HTMLFormElement>(id).reset())),
+  return task(crypto.getRandomValues(new Uint32Array(4)).join("-")).pipe(
     Effect.ensuring(Effect.sync(() => {
       fields.disabled = false
       if (document.activeElement === document.body) focused?.focus({ preventScroll: true })
@@ -96,20 +114,33 @@ const submit = (id: string, send: (key: string) => Task): Task => {
   )
 }
 
-const explainFailure = (task: Task) =>
+/** Loads the page again with the current cookies and the same lot, once a server answers. */
+const reload = Effect.fnUntraced(function*(api: Client) {
+  element("app").hidden = element("account").hidden = true
+  yield* Effect.ignore(insist(api.Me()))
+  if (server === location.origin) location.reload()
+  else location.replace(`${server}/${location.hash}`)
+})
+
+const explainFailure = (api: Client, task: Task) =>
   task.pipe(
-    Effect.catch((error) => error._tag === "SignedOut" ? Effect.sync(() => location.reload()) : Effect.die(error)),
+    Effect.catch((error) => {
+      if (error._tag === "SignedOut") return reload(api)
+      if (error._tag === "TooManyCalls") return say("problem", "You have too many tabs. Close some, and reload.")
+      return Effect.die(error)
+    }),
     Effect.tapDefect(Effect.logError),
     Effect.catchDefect(() => say("problem", "Something has failed. Please reload the page."))
   )
 
 const showApp = Effect.fnUntraced(function*(api: Client, me: string) {
   yield* say("me", me)
-  element("app").hidden = element("logout").hidden = false
+  element("app").hidden = element("account").hidden = false
+  element("logout").addEventListener("click", signOut)
 
   // A task replaces the earlier one of its name, so the page follows one lot and one list.
   const fork = yield* FiberMap.makeRuntime<never, string>()
-  const run = (name: string, task: Task) => void fork(name, explainFailure(task))
+  const run = (name: string, task: Task) => void fork(name, explainFailure(api, task))
 
   run("lot", followLot(api, me))
   addEventListener("hashchange", () => run("lot", followLot(api, me)))
@@ -117,28 +148,26 @@ const showApp = Effect.fnUntraced(function*(api: Client, me: string) {
   for (const order of ["ending", "newest"] as const) {
     element(order).addEventListener("click", () => run("lots", followLots(api, { order })))
   }
-  for (const [id, send] of [["bid", bid], ["sell", sell]] as const) {
+  for (const [id, task] of [["bid", bid], ["sell", sell]] as const) {
     element(id).addEventListener("submit", (event) => {
       event.preventDefault()
-      run(id, submit(id, (key) => send(api, me, key)))
+      run(id, submit(id, (key) => task(api, key)))
     })
   }
   // Only a command changes an answer, so the page counts the time down itself.
   yield* Effect.repeat(Effect.sync(showTimes), Schedule.fixed("1 second"))
 })
 
-const showLogin = Effect.sync(() => {
-  element("login").hidden = false
-  element("wrong").hidden = location.hash !== "#wrong"
-})
-
 Effect.gen(function*() {
   const api = yield* RpcClient.make(Api)
-  yield* showApp(api, yield* insist(api.Me()))
+  const page = insist(api.Me()).pipe(
+    Effect.flatMap((me) => Effect.scoped(showApp(api, me))),
+    Effect.catchTag("SignedOut", () => Effect.andThen(Effect.sync(showLogin), Effect.never))
+  )
+  yield* explainFailure(api, Effect.raceFirst(page, watchSession))
 }).pipe(
-  Effect.catchTag("SignedOut", () => showLogin),
   Effect.scoped,
   Effect.provide(ConnectionLive),
-  explainFailure,
+  Effect.tapDefect(() => say("problem", "The page could not start. Please reload it.")),
   Effect.runPromise
 )

@@ -31,7 +31,32 @@ const standingOf = ({ bidder, isClosed }: Lot, me: string): string => {
   return isClosed ? `Sold to ${bidder}` : `${bidder} leads`
 }
 
+/** The reply to a bid. Later bids can outdate it, so it is a function of the lot that is shown. */
+export type Reply = (shown: Lot | undefined) => { readonly text: string; readonly isWarning?: boolean }
+
+export const noReply: Reply = () => ({ text: "" })
+
+let shown: Lot | undefined
+let reply = noReply
+
+export const showReply = (next: Reply): void => {
+  reply = next
+  const { isWarning = false, text } = reply(shown)
+  // A screen reader would announce the same text again.
+  if (element("reply").textContent !== text) element("reply").textContent = text
+  element("reply").classList.toggle("warning", isWarning)
+}
+
+export const hideLot = (): void => {
+  shown = undefined
+  showReply(noReply)
+  element("lot").hidden = element("missing").hidden = true
+}
+
 export const showLot = (lot: Lot, me: string): void => {
+  shown = lot
+  showReply(reply)
+  element("missing").hidden = true
   element("lot").hidden = false
   element("title").textContent = lot.title
   element("about").textContent = `Lot ${lot.id}, offered by ${lot.seller}`
