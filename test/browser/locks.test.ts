@@ -15,6 +15,27 @@ const name = "<img src=x onerror=alert(1)>"
 
 describeInBrowser("the page Locks", () => {
   it.live(
+    "offers a command that works while the first server is down",
+    () =>
+      Browser.withCluster((cluster) =>
+        Effect.gen(function*() {
+          const { url } = yield* cluster.leader
+          const { page } = yield* Browser.pageOf(browser())
+          const line = yield* Effect.promise(async () => {
+            await Browser.visit(page, `${url}/ui#/locks`)
+            return page.getByText(/^titan lock report --endpoint/).innerText()
+          })
+          for (const member of cluster.urls) assert.include(line, member)
+          yield* cluster.nodes[0]?.stop("SIGTERM") ?? Effect.void
+          const words = line.replace("sleep 60", "echo held").split(" ").slice(1)
+          const { stdout } = yield* Titan.run(words, { env: { TITAN_TIMEOUT_MS: "20000" } })
+          assert.strictEqual(stdout, "held\n")
+        })
+      ),
+    { tags: "long/tools", timeout: 180_000 }
+  )
+
+  it.live(
     "names the process of a holder without a label, at its lock and at its lease",
     () =>
       Browser.withServer((cluster) =>
