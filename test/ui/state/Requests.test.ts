@@ -165,3 +165,10 @@ it("reports an unknown outcome if a proxy has lost the server", async () => {
   assert.strictEqual(error.outcome, "unknown")
   assert.include(error.reason, "HTTP status 502")
 })
+
+it("reports an unknown outcome if a gateway times out with a message of its own", async () => {
+  const response = Response.json({ message: "Endpoint request timed out" }, { status: 504 })
+  const error = await check(response).catch((error: unknown) => error)
+  assert.instanceOf(error, RequestFailed)
+  assert.deepStrictEqual([error.outcome, error.reason], ["unknown", "Endpoint request timed out"])
+})

@@ -94,13 +94,13 @@ export const check = async (response: Response): Promise<Response> => {
   if (response.ok) return response
   const { status } = response
   const body: unknown = await response.json().catch(() => undefined)
-  if (typeof body === "object" && body !== null && ("_tag" in body || "message" in body)) {
-    throw new RequestFailed(status, body as object)
-  }
+  const fields: object = typeof body === "object" && body !== null ? body : {}
+  if ("_tag" in fields) throw new RequestFailed(status, fields as object)
   // Other answers usually come from a proxy, which may have passed the request on before it failed.
   throw new RequestFailed(status, {
     message: `the server of this page, or a proxy before it, has answered with HTTP status ${status}`,
-    ...(status >= 500 ? { outcome: "unknown" } : {})
+    ...(status >= 500 ? { outcome: "unknown" } : {}),
+    ...fields
   })
 }
 
