@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { memberUrls, withEndpoint } from "../../../src/ui/dashboard/parts/Endpoint.ts"
+import { flagForAdvice, memberUrls, withEndpoint } from "../../../src/ui/dashboard/parts/Endpoint.ts"
 
 it("adds the addresses of all servers to a command that would not find it", () => {
   const urls = ["http://127.0.0.1:22000", "http://127.0.0.1:22001"]
@@ -29,4 +29,12 @@ it("keeps a command that finds the cluster by itself", () => {
   const command = "titan put greeting hello"
   assert.strictEqual(withEndpoint(command, ["http://127.0.0.1:7101", "http://127.0.0.1:7102"]), command)
   assert.strictEqual(withEndpoint(command, []), command)
+})
+
+it("offers the flag for advice with a command that would not find the cluster", () => {
+  const advice = ["Free some space.", "Save a backup with titan snapshot save."]
+  assert.strictEqual(flagForAdvice(advice, ["http://a:1", "http://b:1"]), "--endpoint http://a:1,http://b:1")
+  assert.strictEqual(flagForAdvice(advice, ["http://127.0.0.1:7101"]), "")
+  const local = ["With titan dev, look there.", "Use titan recover.", "Run titan snapshot status LOCATION."]
+  assert.strictEqual(flagForAdvice(local, ["http://a:1"]), "")
 })

@@ -2,6 +2,7 @@
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
+import { flagForAdvice, memberUrls } from "../parts/Endpoint.ts"
 import { linkTo } from "../state/Route.ts"
 import { explanations, type Topic } from "./Help.ts"
 import { findProblems, presentTopic } from "./Problems.ts"
@@ -25,6 +26,7 @@ export const HelpPanel = ({ isLost, topic: asked, view }: {
     wasPresent.current = isPresent
   }, [isPresent])
   const todo = [...new Set([...found.flatMap((problem) => problem.advice ?? []), ...steps])]
+  const flag = flagForAdvice(todo, memberUrls(view?.servers))
   return (
     <section class="panel help" aria-labelledby="help-title">
       <div class="title">
@@ -38,6 +40,11 @@ export const HelpPanel = ({ isLost, topic: asked, view }: {
       ))}
       <p>{meaning}</p>
       {todo.length > 0 && <ul>{todo.map((step) => <li key={step}>{step}</li>)}</ul>}
+      {flag !== "" && (
+        <p>
+          Commands that contact the cluster need <code>{flag}</code>.
+        </p>
+      )}
       <p class="muted">
         More in <code>{page}</code>, in the repository and in the package <code>titan-raft</code>.
       </p>

@@ -46,8 +46,8 @@ const Connecting = (): VNode => (
 const Waiting = ({ id, url }: { readonly id: string; readonly url: string }): VNode => (
   <section class="panel empty">
     <h2>{id} is not part of a cluster yet</h2>
-    <p>Add it on the page Members of another server, or with this command:</p>
-    <code>titan member add {id} {url}</code>
+    <p>Add it on the page Members of another server, or run this command with the address of a member:</p>
+    <code>titan member add {id} {url} --endpoint MEMBER_URL</code>
   </section>
 )
 

@@ -19,3 +19,10 @@ export const withEndpoint = (command: string, urls: ReadonlyArray<string>): stri
   const [own = "", ...program] = command.split(" -- ")
   return [`${own} --endpoint ${shellWord(urls.join(","))}`, ...program].join(" -- ")
 }
+
+/** Matches a command of `titan`, except those that contact no running cluster. */
+const clusterCommand = /\btitan (?!dev|serve|recover|snapshot (?:status|restore))[a-z]/
+
+/** Returns the flag `--endpoint` if a command in `advice` needs it, and otherwise "". */
+export const flagForAdvice = (advice: ReadonlyArray<string>, urls: ReadonlyArray<string>): string =>
+  advice.some((text) => clusterCommand.test(text)) ? withEndpoint("", urls).trim() : ""
