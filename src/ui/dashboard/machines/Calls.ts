@@ -3,7 +3,7 @@
  * command or a query of such a machine.
  */
 import { shellWord } from "../../../services/text/Wording.ts"
-import { withEndpoint } from "../parts/Endpoint.ts"
+import { withEndpoint } from "../state/Endpoint.ts"
 import { check, json, request, toFailure } from "../state/Requests.ts"
 import { example, type Shape } from "./Shapes.ts"
 

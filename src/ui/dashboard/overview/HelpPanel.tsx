@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
 import type { ClusterView } from "../../../server/ui/Protocol.ts"
-import { flagForAdvice, memberUrls } from "../parts/Endpoint.ts"
+import { flagForAdvice, memberUrls } from "../state/Endpoint.ts"
 import { linkTo } from "../state/Route.ts"
 import { explanations, type Topic } from "./Help.ts"
 import { findProblems, presentTopic } from "./Problems.ts"

@@ -4,8 +4,8 @@
  */
 import type { VNode } from "preact"
 import { useCluster } from "../state/Cluster.ts"
+import { memberUrls, withEndpoint } from "../state/Endpoint.ts"
 import { Command } from "./Command.tsx"
-import { memberUrls, withEndpoint } from "./Endpoint.ts"
 
 export const TryCommand = ({ lines }: { readonly lines: ReadonlyArray<string> }): VNode => {
   const urls = memberUrls(useCluster().view?.servers)

@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { flagForAdvice, memberUrls, withEndpoint } from "../../../src/ui/dashboard/parts/Endpoint.ts"
+import { flagForAdvice, memberUrls, withEndpoint } from "../../../src/ui/dashboard/state/Endpoint.ts"
 
 it("adds the addresses of all servers to a command that would not find it", () => {
   const urls = ["http://127.0.0.1:22000", "http://127.0.0.1:22001"]
