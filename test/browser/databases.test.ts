@@ -74,7 +74,15 @@ describeInBrowser("the page Databases", () => {
         }
         await page.getByLabel("Statement").fill("-- delete from tags")
         await button("Run").and(page.locator(":disabled")).waitFor()
-        for (const sql of ["create virtual table texts using fts5(text)", "drop table tags", "/* all */ analyze"]) {
+        const changes = [
+          "create virtual table texts using fts5(text)",
+          "alter table tags add column color text",
+          "create index by_name on tags (name)",
+          "create trigger kept before delete on tags begin select 1; end",
+          "drop table tags",
+          "/* all */ analyze"
+        ]
+        for (const sql of changes) {
           await run(page, sql)
           await page.getByText("so it has not run").waitFor()
         }
