@@ -250,6 +250,16 @@ describe("the TLS and token files", () => {
 const line = (lines: Queue.Dequeue<Line>, ...texts: ReadonlyArray<string>) =>
   Queue.take(lines).pipe(Effect.repeat({ until: (one) => texts.some((text) => one.text.startsWith(text)) }))
 
+/**
+ * Runs checks of the files until one logs such a line. A single step of the clock could come while
+ * the previous check still reads files, and the next check would then never be due.
+ */
+const checkedLine = (lines: Queue.Dequeue<Line>, ...texts: ReadonlyArray<string>) =>
+  Effect.raceFirst(
+    line(lines, ...texts),
+    Effect.forever(Effect.andThen(TestClock.adjust("5 seconds"), TestClock.withLive(Effect.sleep(20))))
+  )
+
 describe("TLS and token files that change while a server runs", () => {
   it.effect("are reloaded after a few seconds, and a renewed certificate is used for incoming and outgoing connections", () =>
     withLog((lines) =>
@@ -263,8 +273,7 @@ describe("TLS and token files that change while a server runs", () => {
         const renewed = Certificate.issue(authority(), ["n1"], 60, Date.now())
         write("crt", renewed.certificate)
         write("key", renewed.key)
-        yield* TestClock.adjust("5 seconds")
-        yield* line(lines, "the certificates were read again")
+        yield* checkedLine(lines, "the certificates were read again")
         assert.notStrictEqual(tls?.context(), before)
         assert.deepStrictEqual(listening, [renewed.certificate])
         assert.strictEqual(tls?.options().cert, renewed.certificate)
@@ -281,14 +290,12 @@ describe("TLS and token files that change while a server runs", () => {
         const renewed = Certificate.issue(authority(), ["n1"], 60, Date.now())
         // The state in the middle of a renewal.
         write("crt", renewed.certificate)
-        yield* TestClock.adjust("5 seconds")
-        const refused = yield* line(lines, "cannot reload the certificates")
+        const refused = yield* checkedLine(lines, "cannot reload the certificates")
         assert.strictEqual(refused.level, "Error")
         assert.include(String(refused.annotations["problem"]), "--tls-key")
         assert.strictEqual(tls?.context(), before)
         write("key", renewed.key)
-        yield* TestClock.adjust("5 seconds")
-        yield* line(lines, "the certificates were read again")
+        yield* checkedLine(lines, "the certificates were read again")
         assert.notStrictEqual(tls?.context(), before)
       })
     ))
@@ -381,22 +388,22 @@ describe("TLS and token files that change while a server runs", () => {
         assert.strictEqual((yield* line(lines, "this server's certificate is valid until")).level, "Info")
         yield* Effect.forkScoped(follow)
         for (const days of [29, 28]) {
-          yield* TestClock.setTime(nowMs + (40 - days) * 86_400_000)
-          assert.strictEqual((yield* line(lines, `this server's certificate expires in ${days} days`)).level, "Warn")
+          yield* TestClock.setTime(nowMs + (39.5 - days) * 86_400_000)
+          const warning = yield* checkedLine(lines, `this server's certificate expires in ${days} days`)
+          assert.strictEqual(warning.level, "Warn")
         }
         const before = tls?.context()
         const old = Certificate.issue(authority(), ["n1"], 5, nowMs)
         write("crt", old.certificate)
         write("key", old.key)
-        yield* TestClock.adjust("5 seconds")
-        const refused = yield* line(lines, "cannot reload the certificates", "the certificates were read again")
+        const refused = yield* checkedLine(lines, "cannot reload the certificates", "the certificates were read again")
         assert.include(refused.text, "the old ones stay in force")
         assert.include(String(refused.annotations["problem"]), "it expired on")
         assert.strictEqual(tls?.context(), before)
         yield* TestClock.setTime(nowMs + 41 * 86_400_000)
-        assert.strictEqual((yield* line(lines, "this server's certificate expired on")).level, "Error")
+        assert.strictEqual((yield* checkedLine(lines, "this server's certificate expired on")).level, "Error")
         yield* TestClock.setTime(nowMs + 3640 * 86_400_000)
-        assert.strictEqual((yield* line(lines, "the CA of this server's certificate expires in")).level, "Warn")
+        assert.strictEqual((yield* checkedLine(lines, "the CA of this server's certificate expires in")).level, "Warn")
       })
     ))
 })
