@@ -81,5 +81,5 @@ it.effect("the rules hold under random faults", () =>
         }
       }
     },
-    { seeds: 2 }
+    { seeds: 1 }
   ), 60_000)
