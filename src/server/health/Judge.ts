@@ -32,7 +32,7 @@ const ifAny: (...args: Parameters<typeof finding>) => Findings = (name, ids, val
   ids.length === 0 ? [] : [finding(name, ids, values)]
 
 const oldLeaders = (answers: Answers, { clusterId, id, term, transfer }: ServerStatus): Findings => {
-  // The status of a leader that has just handed over may be older than that of its successor.
+  // Servers answer at different moments, so a former leader may have answered before its transfer.
   const hasHandedOver = (one: ServerStatus): boolean =>
     transfer !== undefined && answers.servers.some((found) => found.id === one.id && ClusterHealth.isUp(answers, found))
   const old = ClusterHealth.currentStatuses(answers).filter((one) =>
