@@ -25,6 +25,7 @@ export const options = defineConfig({
       ...[
         "model",
         "seeds",
+        "features",
         "etcd",
         "libsql",
         "upgrades",

@@ -6,7 +6,7 @@
  * After `npm ci` on the same machine, npm's cache has these packages; the registry is asked only
  * for the list of versions.
  *
- * @module-tag slow
+ * @module-tag long/package
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -215,7 +215,7 @@ describe("installed in an empty project", () => {
         }
         yield* runsExamples(folder)
       })),
-    { tags: "long/package", timeout: 300_000 }
+    { timeout: 300_000 }
   )
 
   it.live("without effect, Kysely and Drizzle have types and run", () =>
@@ -228,7 +228,7 @@ describe("installed in an empty project", () => {
       // The declarations of Drizzle import drivers that are not installed.
       yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node", "--skipLibCheck"])
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
-    })), { tags: "long/package", timeout: 300_000 })
+    })), { timeout: 300_000 })
 
   it.live(
     `with effect ${effect}, plain schemas have Effect's bytes and values`,
@@ -275,6 +275,6 @@ describe("installed in an empty project", () => {
         const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
         assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
       })),
-    { tags: "long/package", timeout: 300_000 }
+    { timeout: 300_000 }
   )
 })

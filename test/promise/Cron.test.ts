@@ -1,7 +1,7 @@
 /**
  * Scheduled jobs for programs without Effect.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import { once } from "node:events"

@@ -1,4 +1,8 @@
-/** Jobs with steps that hold locks. */
+/**
+ * Jobs with steps that hold locks.
+ *
+ * @module-tag long/features
+ */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { once } from "node:events"
 import { setImmediate } from "node:timers/promises"

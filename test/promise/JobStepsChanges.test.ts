@@ -1,4 +1,8 @@
-/** Deployments that change the code of a job while it waits. */
+/**
+ * Deployments that change the code of a job while it waits.
+ *
+ * @module-tag long/features
+ */
 import { assert, beforeAll, describe, it } from "vitest"
 import type { WorkflowJob } from "../../src/promise.ts"
 import { allowStepsInWork } from "../features/queue/client/steps/olderWork.ts"

@@ -1,4 +1,8 @@
-/** Errors of steps in the history of a job, and steps with their own attempts. */
+/**
+ * Errors of steps in the history of a job, and steps with their own attempts.
+ *
+ * @module-tag long/features
+ */
 import * as Data from "effect/Data"
 import { assert, beforeAll, describe, it } from "vitest"
 import { RetryLater, Unrecoverable } from "../../src/promise.ts"

@@ -1,4 +1,8 @@
-/** The outcomes that a handler gets from its calls, and those that it must never get. */
+/**
+ * The outcomes that a handler gets from its calls, and those that it must never get.
+ *
+ * @module-tag long/features
+ */
 import * as Schema from "effect/Schema"
 import { setImmediate } from "node:timers/promises"
 import { assert, beforeAll, describe, it, onTestFinished } from "vitest"

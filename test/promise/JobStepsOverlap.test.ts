@@ -1,4 +1,8 @@
-/** Steps that overlap, contain each other or outlast their attempt, and jobs that run again. */
+/**
+ * Steps that overlap, contain each other or outlast their attempt, and jobs that run again.
+ *
+ * @module-tag long/features
+ */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { EventEmitter, once } from "node:events"
 import { assert, describe, it, onTestFinished } from "vitest"

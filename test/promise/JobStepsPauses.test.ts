@@ -1,4 +1,8 @@
-/** A worker goes on with other jobs while the steps of a workflow pause in it. */
+/**
+ * A worker goes on with other jobs while the steps of a workflow pause in it.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "vitest"
 import { pausingJobsMax } from "../../src/features/queue/model/Limits.ts"
 import { RetryLater } from "../../src/promise.ts"

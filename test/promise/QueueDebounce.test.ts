@@ -1,4 +1,8 @@
-/** The order of the jobs of one debounce key, and `maxDelay`, in simulated time. */
+/**
+ * The order of the jobs of one debounce key, and `maxDelay`, in simulated time.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { Unrecoverable } from "../../src/promise.ts"
 import { Draws } from "../../src/testing/Draws.ts"

@@ -1,4 +1,8 @@
-/** Debouncing, cancelling, failed children, schedules, limits and jitter, in simulated time. */
+/**
+ * Debouncing, cancelling, failed children, schedules, limits and jitter, in simulated time.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "vitest"
 import { Unrecoverable } from "../../src/promise.ts"
 import { failure, start } from "./jobCluster.ts"

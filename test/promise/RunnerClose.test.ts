@@ -1,4 +1,8 @@
-/** Tests how clients without Effect close while work runs, with a server on loopback. */
+/**
+ * Tests how clients without Effect close while work runs, with a server on loopback.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { HeldLock, TitanClient } from "../../src/promise.ts"

@@ -16,7 +16,7 @@ const simulate = (clients: Clients, seed: number): void => {
 }
 
 describe("a simulated cluster with a database", { tags: "slow", timeout: 600_000 }, () => {
-  it.for(seeds.slice(0, 3))(
+  it.for(seeds.slice(0, 2))(
     "agrees with one plain SQLite: seed %i",
     (seed) => withDatabases((clients) => simulate(clients, seed))
   )

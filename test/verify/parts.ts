@@ -64,6 +64,11 @@ export const long: ReadonlyArray<Part> = [
   },
   { name: "canaries", about: "all canaries", canaries },
   {
+    name: "features",
+    about: "the slowest test files of SQL, queues, workflows, cron, titan lock, and etcd's and libSQL's APIs",
+    tag: "long/features"
+  },
+  {
     name: "etcd",
     about: "etcd's own tests, its clients for Node and Python, and more comparisons with etcd",
     needs: ["etcd", "etcdctl", "Python with etcd3", "Go", "etcd's sources"],

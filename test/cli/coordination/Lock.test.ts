@@ -1,4 +1,8 @@
-/** Tests `titan lock` with commands that can't be run, and what it passes on to others. */
+/**
+ * Tests `titan lock` with commands that can't be run, and what it passes on to others.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"

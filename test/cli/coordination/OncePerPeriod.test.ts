@@ -1,4 +1,8 @@
-/** Tests `titan lock --once-per` with a cluster that does not answer for a while. */
+/**
+ * Tests `titan lock --once-per` with a cluster that does not answer for a while.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

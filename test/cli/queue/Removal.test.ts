@@ -1,7 +1,7 @@
 /**
  * Limits, logs and later attempts of commands, and the removal of their queue.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,5 +1,7 @@
 /**
  * Programs that stop cleanly while a run of their job lasts or begins.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"

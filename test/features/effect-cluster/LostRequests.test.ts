@@ -1,5 +1,7 @@
 /**
  * Callers that wait for the reply to a request that the store does not have.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as ClusterSchema from "effect/cluster/ClusterSchema"

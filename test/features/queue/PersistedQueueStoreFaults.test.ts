@@ -1,5 +1,7 @@
 /**
  * Queues whose workers and servers fail.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"

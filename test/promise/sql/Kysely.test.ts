@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import { CamelCasePlugin, type Generated, Kysely, sql } from "kysely"
 import { type Migration, Migrator } from "kysely/migration"

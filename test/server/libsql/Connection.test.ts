@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import { codeOf, endingsOf, execute, insert, manyRows, resultOf, sequence, sharedServer, transaction } from "./hrana.ts"
 

@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -32,7 +32,7 @@ it.each(Maintenance.allThemes)("runs with %s break no property", { tags: "long/s
   assert.deepStrictEqual(wanted[theme].filter((name) => outcomes[name] === 0), [])
 })
 
-it("servers return with empty disks under faults", { tags: "slow" }, () => {
+it("servers return with empty disks under faults", { tags: "long/seeds" }, () => {
   assert.isAbove(outcomesOf("rejoins", [2, 3]).emptyReturns, 0)
 })
 

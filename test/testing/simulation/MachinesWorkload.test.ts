@@ -34,8 +34,8 @@ const forgetful: Workload = {
 }
 
 describe("simulated clusters with several state machines", () => {
-  for (const [tags, seeds] of [["slow", 2], ["long/seeds", 5]] as const) {
-    it(`break no property under faults: ${seeds} seeds`, { tags }, () => {
+  for (const [tags, seeds] of [["slow", 1], ["long/seeds", 5]] as const) {
+    it(`break no property under faults: the seeds up to ${seeds}`, { tags }, () => {
       const workload = MachinesWorkload.workloadOf({ orders: totals, ledger: totals })
       const { failure, totals: counts } = Simulation.hunt(workload, {
         seeds: Array.from({ length: seeds }, (_, i) => i + 1)

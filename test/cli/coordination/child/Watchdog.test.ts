@@ -1,7 +1,7 @@
 /**
  * A command under a lock while somebody sets the clock of the machine.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,8 @@
 /**
  * Workers that join queues, leave them, and lose their connection. Trouble in one queue leaves the
  * jobs of the others alone.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"

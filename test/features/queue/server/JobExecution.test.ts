@@ -1,5 +1,7 @@
 /**
  * The commands of queues on the state of one server.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

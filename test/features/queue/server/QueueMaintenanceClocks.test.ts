@@ -1,5 +1,7 @@
 /**
  * Queues whose programs run on machines with wrong clocks.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"

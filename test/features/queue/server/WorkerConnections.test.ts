@@ -1,6 +1,8 @@
 /**
  * Tests how jobs reach idle workers. The only worker gets them in the command that adds them. If
  * there are several, the server wakes one.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"

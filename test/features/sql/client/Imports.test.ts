@@ -1,4 +1,8 @@
-/** Imports files into a cluster in memory. */
+/**
+ * Imports files into a cluster in memory.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,4 +1,8 @@
-/** Transactions that hold the turn, wait for it, or lose it. */
+/**
+ * Transactions that hold the turn, wait for it, or lose it.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

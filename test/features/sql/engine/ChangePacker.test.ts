@@ -1,4 +1,8 @@
-/** Tests that packed changes are small, and that watches get the same ones. */
+/**
+ * Tests that packed changes are small, and that watches get the same ones.
+ *
+ * @module-tag long/features
+ */
 import { Buffer } from "node:buffer"
 import { describe, expect, it } from "vitest"
 import { ChangePacker } from "../../../../src/features/sql/engine/ChangePacker.ts"

@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { DatabaseSync } from "node:sqlite"
 import { assert, describe, it } from "vitest"
 import { keyOf } from "../../../../src/features/sql/model/Changes.ts"

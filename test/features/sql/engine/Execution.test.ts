@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { describe, expect, it } from "vitest"
 import { digestOf } from "../../../../src/features/sql/model/Digests.ts"
 import type { Statement } from "../../../../src/features/sql/model/Messages.ts"

@@ -1,4 +1,8 @@
-/** A transaction has the results of a plain SQLite, and leaves nothing on the shared connection. */
+/**
+ * A transaction has the results of a plain SQLite, and leaves nothing on the shared connection.
+ *
+ * @module-tag long/features
+ */
 import { existsSync } from "node:fs"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { opened } from "./opened.ts"

@@ -1,4 +1,8 @@
-/** Sends the writer's pages into a file, and compares that with one plain SQLite. */
+/**
+ * Sends the writer's pages into a file, and compares that with one plain SQLite.
+ *
+ * @module-tag long/features
+ */
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it } from "vitest"
 import { randomBelow } from "../../../domain/Given.ts"

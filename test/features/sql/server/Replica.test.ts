@@ -1,4 +1,8 @@
-/** Tests a server whose log has pages, without a cluster: restarts and snapshots. */
+/**
+ * Tests a server whose log has pages, without a cluster: restarts and snapshots.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"

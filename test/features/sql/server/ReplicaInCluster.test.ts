@@ -1,4 +1,8 @@
-/** Tests nodes whose file is ahead of their snapshot, or damaged. */
+/**
+ * Tests nodes whose file is ahead of their snapshot, or damaged.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,4 +1,8 @@
-/** Locks that the server manages, as clients of the JSON gateway see them. */
+/**
+ * Locks that the server manages, as clients of the JSON gateway see them.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,4 +1,8 @@
-/** Status, alarms, hashes and backups, as a gRPC client sees them. */
+/**
+ * Status, alarms, hashes and backups, as a gRPC client sees them.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"

@@ -1,4 +1,8 @@
-/** Watches, as a gRPC client sees them. */
+/**
+ * Watches, as a gRPC client sees them.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Messages from "../../../../src/server/etcd/Messages.ts"

@@ -1,5 +1,7 @@
 /**
  * The routes of queues.
+ *
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import { chunksOf } from "effect/Array"

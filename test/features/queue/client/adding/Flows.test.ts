@@ -1,7 +1,7 @@
 /**
  * Flows on a cluster in simulated time.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,8 @@
-/** The steps of jobs, with Effect. */
+/**
+ * The steps of jobs, with Effect.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, expectTypeOf, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -1,4 +1,8 @@
-/** The leader of a database, with requests that clients send at unlucky moments. */
+/**
+ * The leader of a database, with requests that clients send at unlucky moments.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

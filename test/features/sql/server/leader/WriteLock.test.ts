@@ -1,4 +1,8 @@
-/** The write lock, as the clients of a cluster see it. */
+/**
+ * The write lock, as the clients of a cluster see it.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

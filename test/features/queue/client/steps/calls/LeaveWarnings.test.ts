@@ -1,4 +1,8 @@
-/** A workflow that leaves its worker warns of the requests that it interrupts. */
+/**
+ * A workflow that leaves its worker warns of the requests that it interrupts.
+ *
+ * @module-tag long/features
+ */
 import { assert, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

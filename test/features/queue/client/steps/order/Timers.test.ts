@@ -1,4 +1,8 @@
-/** Effect's own timers in the handler of a workflow. */
+/**
+ * Effect's own timers in the handler of a workflow.
+ *
+ * @module-tag long/features
+ */
 import { assert, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"

@@ -1,4 +1,8 @@
-/** Steps in a full quota, messages that no wait has accepted, and late news of children. */
+/**
+ * Steps in a full quota, messages that no wait has accepted, and late news of children.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
