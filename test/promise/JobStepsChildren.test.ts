@@ -1,4 +1,8 @@
-/** Children of steps that fail, end early, or add children themselves. */
+/**
+ * Children of steps that fail, end early, or add children themselves.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "vitest"
 import { failure, start } from "./jobCluster.ts"
 
@@ -89,7 +93,7 @@ describe("a child of a step that fails", () => {
 })
 
 describe("children that add children", () => {
-  it("have 32 levels, together with the flow that has begun them", { tags: "long/limits" }, async () => {
+  it("have 32 levels, together with the flow that has begun them", async () => {
     const { jobs, seen } = await start()
     void jobs.workflow((
       level,

@@ -1,7 +1,7 @@
 /**
  * Runs commands on a schedule, as processes on one machine.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -64,7 +64,7 @@ describe("titan cron", () => {
         assert.includeMembers(times, finished)
         assert.isAtLeast(finished.length, all.length - 4)
       }).pipe(Effect.scoped),
-    { tags: "long/faults", timeout: 60_000 }
+    { timeout: 60_000 }
   )
 
   it.live("starts, pauses and resumes a job, and ends a command after its time limit", () =>

@@ -1,7 +1,7 @@
 /**
  * Adds jobs to a queue, and looks after them.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -232,7 +232,7 @@ describe("titan queue restart", () => {
       assert.include(stdout, "expected  step \"ship\"\nactual    step \"pack\"")
       assert.deepInclude(yield* titan("queue", "restart", "orders", "a"), { code: 0, stdout: "a starts anew" })
       yield* Effect.promise(() => orders.resume().then(() => orders.result("a")))
-    }).pipe(Effect.scoped), { tags: ["long/cli"], timeout: 60_000 })
+    }).pipe(Effect.scoped), { timeout: 60_000 })
 })
 
 describe("titan queue cancel", () => {

@@ -1,7 +1,7 @@
 /**
  * Stops programs that run commands, as a service manager or a closed terminal does.
  *
- * @module-tag slow
+ * @module-tag long/features
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -91,7 +91,7 @@ describe("a program that is asked to stop", () => {
       for (const signal of signals) assert.strictEqual(yield* codeAfter(signal, "echo begun; exec sleep 60"), 0)
       const failing = "trap 'exit 5' TERM; echo begun; while :; do sleep 0.1; done"
       assert.strictEqual(yield* codeAfter("SIGTERM", failing), 5)
-    }).pipe(Effect.scoped), { tags: "long/cli", timeout: 120_000 })
+    }).pipe(Effect.scoped), { timeout: 120_000 })
 
   it.live("starts no more scheduled runs, and ends with those that last", () =>
     Effect.gen(function*() {
@@ -111,7 +111,7 @@ describe("a program that is asked to stop", () => {
         assert.notMatch(shown.stdout, /interrupted|running|planned/)
         assert.match(shown.stdout, /next run: none: no program has this job$/)
       }
-    }).pipe(Effect.scoped), { tags: "long/cli", timeout: 120_000 })
+    }).pipe(Effect.scoped), { timeout: 120_000 })
 
   it.live("ends the command for a change", () =>
     Effect.gen(function*() {
@@ -128,7 +128,7 @@ describe("a program that is asked to stop", () => {
     }).pipe(Effect.scoped), 120_000)
 })
 
-describe("a command with a time to finish", { tags: "long/faults" }, () => {
+describe("a command with a time to finish", () => {
   /** Ends by itself when the file exists, and after a signal. */
   const script =
     "trap 'echo asked; exit 3' TERM INT; echo begun; while test ! -e \"$0\"; do sleep 0.05; done; echo done"

@@ -1,3 +1,6 @@
+/**
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -82,7 +85,7 @@ describe("the history", () => {
       assert.deepEqual(after(history, 0), [133, range(134, 200)])
       assert.deepEqual(after(history, 198), [198, [199, 200]])
       assert.isBelow(Fs.statSync(path).size, 1.3 * historyBytesMax)
-    }), { tags: "long/limits" })
+    }))
 
   it.effect("tells a watch that it has missed the changes of a damaged block", () =>
     Effect.gen(function*() {

@@ -1,4 +1,8 @@
-/** Servers that apply their migrations, on free loopback ports. */
+/**
+ * Servers that apply their migrations, on free loopback ports.
+ *
+ * @module-tag long/features
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
@@ -86,8 +90,7 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
         }
         await using alone = await start("n1", first)
         assert.strictEqual(await stepsOf(alone, "stale"), "one")
-      }),
-    { tags: "long/faults" }
+      })
   )
 
   it.live("refuse one whose first comment hides all statements after a carriage return", () =>
@@ -141,8 +144,7 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
           await using titan = await start("n1", list)
           assert.strictEqual(await stepsOf(titan), "one")
         }
-      }),
-    { tags: "long/faults" }
+      })
   )
 
   it.live(
@@ -162,7 +164,6 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
             "applied a migration after 3, although a new database would run it before that one"
           ]
         )
-      }),
-    { tags: "long/faults" }
+      })
   )
 })
