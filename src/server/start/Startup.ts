@@ -137,13 +137,13 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
   yield* awaitPredecessor(directory, cluster)
   const { clusterId, isNew, isToBeAdded = false } = yield* ClusterLookup.findClusterId(membership)
   const mayBegin = isNew && !isToBeAdded && cluster.begins._tag === "Bootstrap"
-  // A developer starts from scratch with the same archive again and again.
-  const asksArchive = mayBegin && archive !== undefined && !DevelopmentAdvice.isOwnData(directory)
+  // A developer starts from scratch with the same archive or backups again and again.
+  const isChecked = mayBegin && !DevelopmentAdvice.isOwnData(directory)
   const composition = {
     cluster,
     clusterId,
     isToBeAdded,
-    foundingCheck: asksArchive ? EarlierCluster.find(archive, clusterId, yield* SettingNames) : undefined,
+    foundingCheck: isChecked ? EarlierCluster.check(archive, backups, clusterId, yield* SettingNames) : undefined,
     directory,
     backups,
     archive: archive && { ...archive, origin: yield* Origin.read(directory) },

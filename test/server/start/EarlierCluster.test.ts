@@ -6,6 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
 import * as References from "effect/References"
+import { existsSync, readdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Archive, ArchiveError } from "../../../src/features/archive/Archive.ts"
 import * as ArchiveMemory from "../../../src/features/archive/places/ArchiveMemory.ts"
@@ -90,4 +91,34 @@ describe("empty servers whose archive has the history of their cluster", () => {
       }).pipe(Effect.provideService(References.MinimumLogLevel, "None")),
     { tags: "long/faults" }
   )
+})
+
+describe("an empty server with a directory for backups", () => {
+  it.live("refuses to begin the cluster that has saved a backup there, but begins another", () =>
+    Effect.gen(function*() {
+      const root = yield* directory
+      const peers = { n1: `http://127.0.0.1:${yield* freePorts(1)}` }
+      const backups = join(root, "backups")
+      const start = (disk: string, cluster = "titan", backupDir = backups) =>
+        Layer.build(Server.layer({ id: "n1", peers, cluster, backupDir, directory: join(root, disk) }))
+      const refusal = (disk: string, backupDir?: string) =>
+        Effect.scoped(Effect.gen(function*() {
+          const server = yield* start(disk, "titan", backupDir)
+          const running = Effect.flip(Context.get(server, Server.Server).running)
+          const written = Effect.as(Effect.catch(put(server), () => Effect.never), { message: "it has begun" })
+          return (yield* Effect.raceFirst(running, written)).message
+        }))
+      const hasSaved = (): boolean => existsSync(backups) && readdirSync(backups).some((one) => one.endsWith("shot"))
+      yield* Effect.scoped(Effect.gen(function*() {
+        yield* put(yield* start("first"))
+        yield* Effect.repeat(Effect.delay(Effect.sync(hasSaved), 20), { until: (isSaved) => isSaved })
+      }))
+      const damaged = join(backups, "titan-n1-20590101T000000Z-00000000-1.snapshot")
+      writeFileSync(damaged, "damaged")
+
+      for (let i = 0; i < 2; i++) assert.match(yield* refusal("empty"), /titan-n1-.* is a backup of .* snapshot restore/)
+      assert.match(yield* refusal("empty", damaged), /could not list .* once without backupDir/)
+      yield* Effect.scoped(Effect.flatMap(start("first"), put))
+      yield* Effect.scoped(Effect.flatMap(start("other", "second"), put))
+    }).pipe(quietly))
 })

@@ -14,9 +14,11 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Stream from "effect/Stream"
-import { readdir, rm } from "node:fs/promises"
+import { Buffer } from "node:buffer"
+import { open, readdir, rm } from "node:fs/promises"
 import * as Path from "node:path"
 import type { Identity, StorageError } from "../../../services/Storage.ts"
+import * as SnapshotFormat from "../../wire/SnapshotFormat.ts"
 import { makeDirectory } from "../wal/File.ts"
 import * as BackupFile from "./BackupFile.ts"
 import * as DiskRoom from "./DiskRoom.ts"
@@ -80,7 +82,7 @@ const stopMsMax = 2000
  * it behind. A system call on a hanging network share can't be interrupted, and would keep the
  * server from stopping.
  */
-const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Options): Effect.Effect<A, E> =>
+const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Pick<Options, "directory">): Effect.Effect<A, E> =>
   Effect.acquireUseRelease(
     Effect.forkDetach(effect),
     Fiber.join,
@@ -100,6 +102,38 @@ export const findLatest = Effect.fnUntraced(function*(options: Options) {
   }
   return undefined
 }, abandonable)
+
+const clusterOf = async (path: string): Promise<string | undefined> => {
+  const file = await open(path, "r")
+  const reading = file.read(Buffer.allocUnsafe(SnapshotFormat.headBytesMax))
+  const { buffer, bytesRead } = await reading.finally(() => file.close())
+  const opening = SnapshotFormat.decodeHead(buffer.subarray(0, bytesRead))
+  return opening?._tag === "Head" ? opening.head.clusterId : undefined
+}
+
+/**
+ * Returns the path of the latest backup that any server of the cluster has saved in `directory`.
+ * Skips the files that this user can't read, because other clusters may share the directory.
+ */
+export const findOfCluster = (directory: string, clusterId: string): Effect.Effect<string | undefined, StorageError> =>
+  abandonable(
+    BackupFile.attempt("list", directory, async () => {
+      const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
+        if (error.code === "ENOENT") return []
+        throw error
+      })
+      const files = names.flatMap((name) => {
+        const [, , time, , , partial] = namePattern.exec(name) ?? []
+        return time === undefined || partial !== undefined ? [] : [{ name, timeMs: parseTime(time) }]
+      })
+      for (const { name } of files.toSorted((a, b) => b.timeMs - a.timeMs)) {
+        const path = Path.join(directory, name)
+        if (await clusterOf(path).catch(() => undefined) === clusterId) return path
+      }
+      return undefined
+    }),
+    { directory }
+  )
 
 /**
  * Deletes partial files that a crash has left, and all but the latest `keep` backups. `good`, a
