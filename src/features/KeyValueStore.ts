@@ -15,6 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Machine from "../layers/kv/machine/Machine.ts"
 import * as NamedLayers from "../layers/kv/machine/NamedLayers.ts"
+import * as OldCounters from "../layers/kv/machine/OldCounters.ts"
 import { Quotas } from "../layers/kv/machine/Quotas.ts"
 import * as Quota from "../layers/kv/rights/Quota.ts"
 import { LocalStore } from "../layers/kv/store/LocalStore.ts"
@@ -71,7 +72,11 @@ const wordsFor: WordsFor = (machine) => {
   return { kind: "database", name, builtIn: { setting, commands: "statements" } }
 }
 
-const makeStore = (limits: Limits, context: Context.Context<never>): StateMachine["Service"] => {
+const makeStore = (
+  limits: Limits,
+  context: Context.Context<never>,
+  machines: Parameters<typeof combine>[1]
+): StateMachine["Service"] => {
   // A leader that can't compute a schedule's next time would take it for damaged, and end it.
   const problem = TemporalSupport.problem()
   if (problem !== undefined) throw new Error(problem)
@@ -84,7 +89,9 @@ const makeStore = (limits: Limits, context: Context.Context<never>): StateMachin
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
   const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)
   const store = new LocalStore(historyBytesMax, storeBytesMax, quotas?.counted)
-  return Machine.make(store, queues, storeBytesMax, context, quotas)
+  const refusalOf = (command: Uint8Array): Uint8Array | undefined =>
+    OldWorkers.refusalOf(command) ?? OldCounters.refusalOf(command, store.state.timeline)
+  return combine(Machine.make(store, queues, storeBytesMax, context, quotas), machines, wordsFor, refusalOf)
 }
 
 /**
@@ -151,7 +158,7 @@ export const layerWithMachines = (machines: NamedLayers.Machines, limits: Limits
     Effect.zipWith(
       Effect.context<never>(),
       NamedLayers.build(machines),
-      (context, built) => StateMachine.of(combine(makeStore(limits, context), built, wordsFor, OldWorkers.refusalOf))
+      (context, built) => StateMachine.of(makeStore(limits, context, built))
     )
   ))
   NamedLayers.storeLayers.add(store)

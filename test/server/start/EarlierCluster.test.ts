@@ -116,7 +116,9 @@ describe("an empty server with a directory for backups", () => {
       const damaged = join(backups, "titan-n1-20590101T000000Z-00000000-1.snapshot")
       writeFileSync(damaged, "damaged")
 
-      for (let i = 0; i < 2; i++) assert.match(yield* refusal("empty"), /titan-n1-.* is a backup of .* snapshot restore/)
+      for (let i = 0; i < 2; i++) {
+        assert.match(yield* refusal("empty"), /titan-n1-.* is a backup of .* snapshot restore/)
+      }
       assert.match(yield* refusal("empty", damaged), /could not list .* once without backupDir/)
       yield* Effect.scoped(Effect.flatMap(start("first"), put))
       yield* Effect.scoped(Effect.flatMap(start("other", "second"), put))

@@ -82,7 +82,10 @@ const stopMsMax = 2000
  * it behind. A system call on a hanging network share can't be interrupted, and would keep the
  * server from stopping.
  */
-const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Pick<Options, "directory">): Effect.Effect<A, E> =>
+const abandonable = <A, E>(
+  effect: Effect.Effect<A, E>,
+  { directory }: Pick<Options, "directory">
+): Effect.Effect<A, E> =>
   Effect.acquireUseRelease(
     Effect.forkDetach(effect),
     Fiber.join,
