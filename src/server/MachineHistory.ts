@@ -233,7 +233,8 @@ const chainOf = (machine: object): Chain => {
  * Pass the implementation that the servers ran, including every version that was in use between
  * `from` and `to`. Before it emits a step, the replay runs ahead to the next snapshot or checksum,
  * and compares itself with that record. It fails if the state differs, or a reply or event that the
- * servers have kept. The `…Verified` flags of each step say which of its parts were verified.
+ * servers have kept, or a checksum that the leader has logged. The `…Verified` flags of each step
+ * say which of its parts were verified.
  *
  * **Example** (The first command that overdrew an account)
  *

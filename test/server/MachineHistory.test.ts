@@ -304,8 +304,9 @@ describe("a replay with upgrade", { tags: "slow" }, () => {
 
   it.effect("fails if the version has the same number", () =>
     Effect.gen(function*() {
-      const steps = replay(Changed, { archive: (yield* beside).early, upgrade: true })
-      yield* assertFails(steps, "Unreadable", /declare the change as version 2/)
+      const options = { archive: (yield* beside).early, upgrade: true }
+      yield* assertFails(replay(First, options), "Unreadable", /declare the change as version 2/)
+      yield* assertFails(replay(Changed, options), "Differs", /declare it as the next version/)
     }))
 
   it.live("fails if only the new version uses the time", () =>

@@ -5,8 +5,9 @@
  * The program must compute what the servers did. It is checked by the marks of the handlers, and by
  * the checksums of results, events and states that the leader has logged. The checksums for the
  * last commands come after the moment, so a second run goes on until it has met them. If the log
- * has no checksum of the state, a third run goes on to the archive's next snapshot. A state that
- * neither confirms is refused, because an edited helper function could have changed it.
+ * has no checksum of the state before the archive's next snapshot, a third run goes on to that. A
+ * state that neither confirms is refused, because an edited helper function could have changed it.
+ * The nearest record counts, because later commands may overwrite a difference.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -27,12 +28,14 @@ import { latestEncodings } from "../../services/machine/state/LevelRules.ts"
 import { type Chain, chainOf } from "../../services/machine/typed/Definition.ts"
 import { type PlainMachine, reducerOf } from "../../services/named-machines/PlainMachine.ts"
 import * as Checksums from "../../services/node/checksums/Checksums.ts"
-import * as Replay from "../../services/node/recovery/Replay.ts"
+import type * as Replay from "../../services/node/recovery/Replay.ts"
 import { StorageError } from "../../services/Storage.ts"
 import { firstLevel } from "../../support/Features.ts"
 import { messageOf } from "../../support/Properties.ts"
 import { explained, isOtherProgram, isRefusal } from "./Failures.ts"
 import { HistoryError, notKept, unreadable } from "./HistoryError.ts"
+import type { LoggedState } from "./LoggedStates.ts"
+import * as LoggedStates from "./LoggedStates.ts"
 import * as Moments from "./Moments.ts"
 import type { Recorder } from "./Recorder.ts"
 import * as Replayer from "./Replayer.ts"
@@ -59,14 +62,14 @@ type Source = Pick<Sources.Source, "base" | "content" | "entries">
 
 type Extended = Pick<ArchiveReader.Opened, "extended" | "nextSnapshot">
 
-const differs = (problem: string): HistoryError =>
+const differs = (problem: string, causes = ""): HistoryError =>
   new HistoryError({
     reason: "Differs",
-    message: `${problem}. Use the handlers that ran then, with their version of each function that they call`
+    message: `${problem}. ${causes}Use the handlers that ran then, with their version of each function that they call`
   })
 
-const differsAt = (what: string, index: LogIndex): HistoryError =>
-  differs(`up to entry ${index}, these handlers compute ${what} than the servers did`)
+const differsAt = (what: string, index: LogIndex, causes?: string): HistoryError =>
+  differs(`up to entry ${index}, these handlers compute ${what} than the servers did`, causes)
 
 /** Returns the error for a program that has edited one of the recorded handlers. */
 const findEdit = (handlers: HandlerRecord): HistoryError | undefined => {
@@ -105,35 +108,15 @@ const guard = (recorder: Recorder, state: Replay.State, levelMin = 0): () => Log
   return () => lastRun
 }
 
-/** Returns the machine's own entries, in the form that they would have if it ran alone. */
-const ownEntries = (name: string, entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>
-  entries.flatMap((entry) => {
-    const bytes = entry.payload._tag === "Command" ? NamedRequests.requestFor(name, entry.payload.bytes) : undefined
-    return bytes === undefined ? [] : { ...entry, payload: { _tag: "Command", bytes } }
-  })
-
-/** Returns the last checksum of the state that the leader has logged in these entries. */
-const findLastState = ({ isAlone, name }: Target, entries: Source["entries"]) =>
-  Stream.runFold(entries, (): HandlerEntries.State | undefined => undefined, (found, some) => {
-    const checks = (isAlone ? some : ownEntries(name, some)).map(commandIn).map((own) =>
-      own && HandlerEntries.decode(own)
-    )
-    return checks.findLast((check) => check?._tag === "State") ?? found
-  })
-
 /**
- * Returns true if the replay has the servers' state after the entry `index`, and fails if it has
- * another. Returns false if the checksums may differ for the same state, as with another schema.
+ * Returns true if the replay has the servers' state after the entry `told.index`, and fails if it
+ * has another. Returns false if the checksums can't be compared.
  */
-const agrees = Effect.fnUntraced(
-  function*(hashing: StateHashing, told: Omit<HandlerEntries.State, "_tag">) {
-    const [found] = yield* statesOf(hashing)
-    if (found?.layout !== told.layout) return false
-    if (found.value === told.value) return true
-    if (told.engine !== Checksums.engine() || hashing.replay?.()?.instability !== undefined) return false
-    return yield* differsAt("another state", told.index)
-  }
-)
+const agrees = Effect.fnUntraced(function*(hashing: StateHashing, told: LoggedState, budget?: LoggedStates.Budget) {
+  const verdict = yield* LoggedStates.compare(hashing, told, budget)
+  if (verdict !== "Other") return verdict === "Same"
+  return yield* differsAt("another state", told.index, LoggedStates.otherCauses(hashing, told))
+})
 
 const restored = (target: Target, content: Sources.Content) =>
   Replayer.restored({ ...target, steps: new Steps(target.chain), from: Infinity, upgrade: false }, content)
@@ -142,25 +125,30 @@ const asFailure = (defect: unknown) => isRefusal(defect) ? Effect.fail(defect) :
 
 /**
  * Returns the machine after the last entry of the source. `when` names that moment in errors.
- * `onAgreed` gets the index of a logged state that the replay has had too.
+ * The replay is compared with the last of `checks`, and with the others as far as the budget goes.
+ * `onAgreed` gets the index of each that agrees.
  */
 const replayed = Effect.fnUntraced(
-  function*(target: Target, { base, content, entries }: Source, when: string, onAgreed: (index: LogIndex) => void) {
+  function*(
+    target: Target,
+    { base, content, entries }: Source,
+    when: string,
+    checks: ReadonlyArray<LoggedState> = [],
+    onAgreed?: (index: LogIndex) => void
+  ) {
     const { name } = target
     const { hashing, level, machine, names, recorder, running, sessions } = yield* restored(target, content)
     const state: Replay.State = { sessions, level, index: base }
     const lastRun = guard(recorder, state, target.levelMin)
-    const check = yield* findLastState(target, entries)
-    const apply = Effect.fnUntraced(function*(block: ReadonlyArray<Entry>) {
-      const count = (check?.index ?? 0) - state.index
-      if (check === undefined || count <= 0 || count > block.length) {
-        return yield* Replay.applyBlock(machine, state, block)
-      }
-      yield* Replay.applyBlock(machine, state, block.slice(0, count))
-      if (yield* agrees(hashing, check)) onAgreed(check.index)
-      yield* Replay.applyBlock(machine, state, block.slice(count))
+    const due = new Map(checks.map((told) => [told.index, told]))
+    const budget = new LoggedStates.Budget()
+    const check = Effect.fnUntraced(function*(told: LoggedState) {
+      if ((budget.isLeft || told === checks.at(-1)) && (yield* agrees(hashing, told, budget))) onAgreed?.(told.index)
     })
-    yield* Stream.runForEach(entries, apply)
+    yield* Stream.runForEach(entries, (block) => {
+      budget.earn(block)
+      return LoggedStates.applyBlock(machine, state, block, due, check)
+    })
     const { current, number, outcomes } = running
     if (outcomes.differsAt !== undefined) return yield* differsAt("other results or events", outcomes.differsAt)
     if (!names.has(name)) return yield* Replayer.noMachine(name, names, ` at ${when}`)
@@ -174,15 +162,15 @@ const replayed = Effect.fnUntraced(
 )
 
 /**
- * Returns the index of the last of the checksums that cover the entry `lastRun`: the next one of
- * the state, and the next two of results, because the first of those may be unfinished
- * (`OutcomeSums.ts`). It stops at a switch or a drop, after which other handlers run, or none.
+ * Finds the checksums that cover the entry `lastRun`: the next one of the state, and the next two
+ * of results, because the first of those may be unfinished (`OutcomeSums.ts`). `end` is the entry
+ * of the last one. It stops at a switch or a drop, after which other handlers run, or none.
  */
-const findLastCheck = Effect.fnUntraced(
+const findNextChecks = Effect.fnUntraced(
   function*({ isAlone, name }: Target, { extended }: Extended, lastRun: LogIndex) {
-    let last = 0
+    let end = 0
     let sums = 0
-    let hasState = false
+    let state: LoggedState | undefined
     const goesOn = (entry: Entry): boolean => {
       const bytes = entry.index > lastRun ? commandIn(entry) : undefined
       if (bytes === undefined) return true
@@ -190,13 +178,13 @@ const findLastCheck = Effect.fnUntraced(
       if (own === undefined) return DropEntries.machineIn(bytes) !== name
       if (VersionEntries.isMarked(own)) return false
       const check = HandlerEntries.decode(own)
-      const isState = !hasState && check?._tag === "State" && check.index >= lastRun
-      if (isState || (check?._tag === "Sums" && ++sums <= 2)) last = entry.index
-      hasState ||= isState
-      return !hasState || sums < 2
+      const isState = state === undefined && check?._tag === "State" && check.index >= lastRun
+      if (isState) state = check
+      if (isState || (check?._tag === "Sums" && ++sums <= 2)) end = entry.index
+      return state === undefined || sums < 2
     }
     yield* Stream.runForEachWhile(extended, (some) => Effect.sync(() => some.every(goesOn)))
-    return last
+    return { end, state }
   }
 )
 
@@ -220,7 +208,7 @@ const reachesSnapshot = Effect.fnUntraced(
     // Keep only the checksum of the snapshot's state, so that it needs no memory during the run.
     const [told] = yield* Effect.flatMap(restored(target, content), ({ hashing }) => statesOf(hashing))
     if (told === undefined) return false
-    const { hashing, last } = yield* replayed(target, upTo(source, index), `revision ${index}`, () => {})
+    const { hashing, last } = yield* replayed(target, upTo(source, index), `revision ${index}`)
     return last === index && (yield* agrees(hashing, { ...told, engine: Checksums.engine(), index }))
   },
   Effect.catchDefect(asFailure),
@@ -243,16 +231,21 @@ const unconfirmed = ({ nextSnapshot }: Extended, when: string, confirmed: LogInd
 const verified = Effect.fnUntraced(function*(target: Target, source: Source & Extended, last: LogIndex, when: string) {
   let confirmed = source.base
   const onAgreed = (index: LogIndex): void => void (confirmed = Math.max(confirmed, index))
-  const { current, lastRun } = yield* replayed(target, source, when, onAgreed)
-  const end = lastRun === 0 ? 0 : yield* findLastCheck(target, source, lastRun)
+  const earlier = yield* Stream.runCollect(
+    Stream.flatMap(source.entries, (some) => Stream.fromIterable(LoggedStates.within(target, some)))
+  )
+  const { current, lastRun } = yield* replayed(target, source, when, earlier, onAgreed)
+  if (lastRun === 0) return current
+  const { end, state } = yield* findNextChecks(target, source, lastRun)
   if (end > last) {
     // The first run can't simply go on. It may have ended inside a pack, and a handler may modify
     // the state that it has returned.
-    const again = replayed(target, upTo(source, end), `revision ${end}`, onAgreed)
+    const again = replayed(target, upTo(source, end), `revision ${end}`, state && [state], onAgreed)
     // The program of that moment need not be able to read the commands of a later release.
     yield* Effect.catchIf(again, isOtherProgram, () => Effect.void)
   }
-  if (confirmed >= lastRun || (yield* reachesSnapshot(target, source))) return current
+  const isSnapshotNearest = confirmed < lastRun || (source.nextSnapshot?.index ?? Infinity) < confirmed
+  if ((isSnapshotNearest && (yield* reachesSnapshot(target, source))) || confirmed >= lastRun) return current
   return yield* unconfirmed(source, when, confirmed)
 })
 

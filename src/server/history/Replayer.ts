@@ -25,6 +25,7 @@ import { databaseOf } from "../../services/status/MachineStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { HistoryError, notKept } from "./HistoryError.ts"
+import * as LoggedStates from "./LoggedStates.ts"
 import { besideStore } from "./OneMachine.ts"
 import { type Options as RecorderOptions, Recorder } from "./Recorder.ts"
 import type { Check, Content, Source } from "./Sources.ts"
@@ -86,8 +87,9 @@ const tasksIn = ({ checks, entries }: Source) => {
 type Failure = HistoryError | StorageError
 
 /**
- * Runs the second copy of the machine, and compares it with each check. The stream emits a
- * `Verified`, the outcome of these comparisons, after each snapshot and after the last check.
+ * Runs the second copy of the machine, and compares it with each check and with the checksums in
+ * the log. The stream emits a `Verified`, the outcome of these comparisons, after each snapshot,
+ * after the last check, and after the last entry.
  */
 const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
   const options = { ...given, from: Infinity }
@@ -95,6 +97,8 @@ const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
   const state: Replay.State = { sessions: copy.sessions, level: copy.level, index: source.base }
   const verifier = new Verifier(copy, source.base)
   copy.recorder.observe = (entry, runs) => verifier.onApplied(entry, runs)
+  const readAhead = yield* LoggedStates.lookahead(options, source)
+  const logged = new Map<LogIndex, LoggedStates.LoggedState>()
   let done = 0
   const perform = Effect.fnUntraced(function*(task: ReadonlyArray<Entry> | Check) {
     const next = source.checks[done]
@@ -105,11 +109,24 @@ const verifying = Effect.fnUntraced(function*(source: Source, given: Options) {
       yield* verifier.verify(task)
       return ++done === source.checks.length || "snapshot" in task ? [verifier.take()] : []
     }
+    for (const told of yield* readAhead(next?.index ?? source.last)) {
+      if (told.index > state.index && told.index >= given.from) logged.set(told.index, told)
+    }
     verifier.beforeBlock(task)
-    yield* quietly(Replay.applyBlock(copy.machine, state, task))
+    yield* quietly(LoggedStates.applyBlock(copy.machine, state, task, logged, (told) => verifier.compareLogged(told)))
     return []
   })
-  return Stream.flatMap(tasksIn(source), (task) => Stream.fromIterableEffect(perform(task)))
+  const atEnd = Effect.map(verifier.verifyLogged, () => Object.assign(verifier.take(), { upTo: source.last }))
+  return tasksIn(source).pipe(
+    Stream.flatMap((task) => Stream.fromIterableEffect(perform(task))),
+    Stream.concat(Stream.fromEffect(atEnd)),
+    // An obstacle on the way to the next check must not hide a difference that is known already.
+    Stream.catchCause((cause) =>
+      isDifference(cause)
+        ? Stream.failCause(cause)
+        : Stream.fromEffect(Effect.andThen(verifier.verifyLogged, Effect.failCause(cause)))
+    )
+  )
 })
 
 const isDifference = (cause: Cause.Cause<Failure>): boolean =>
@@ -123,12 +140,11 @@ const isDifference = (cause: Cause.Cause<Failure>): boolean =>
  */
 const verifiedFor = Effect.fnUntraced(function*(source: Source, options: Options) {
   const pull = yield* Stream.toPull(Stream.unwrap(verifying(source, options)))
-  const last = source.checks.at(-1)?.index ?? 0
   let verified = new Verified()
   let obstacle: Cause.Cause<Failure> | undefined
   return Effect.fnUntraced(function*(index: LogIndex, isCheck: boolean): Effect.fn.Return<Verified, Failure> {
     if (obstacle !== undefined && isCheck) return yield* Effect.failCause(obstacle)
-    if (obstacle !== undefined || index <= verified.upTo || index > last) return verified
+    if (obstacle !== undefined || index <= verified.upTo) return verified
     const next = yield* Effect.exit(Pull.catchDone(pull, () => Effect.die(new Error("the entries end before a check"))))
     if (Exit.isFailure(next)) {
       obstacle = next.cause

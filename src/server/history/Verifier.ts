@@ -2,7 +2,8 @@
  * Compares a replay of a state machine's history with what the servers have stored, to find out
  * whether this program computes the same as they did. A data directory has a checksum of the state,
  * and a checksum of all results. A snapshot has the state, the latest events, and the replies that
- * are kept for retries, by session or by idempotency key.
+ * are kept for retries, by session or by idempotency key. The log has the leader's checksums of
+ * states, results and events, which reveal a difference even if it is gone by the next snapshot.
  */
 import * as Effect from "effect/Effect"
 import type { Entry, LogIndex } from "../../domain/Entry.ts"
@@ -20,6 +21,7 @@ import * as Checksums from "../../services/node/checksums/Checksums.ts"
 import { StateHashes } from "../../services/node/comparisons/StateHashes.ts"
 import { areSame } from "../../support/Bytes.ts"
 import { HistoryError } from "./HistoryError.ts"
+import * as LoggedStates from "./LoggedStates.ts"
 import type { Check } from "./Sources.ts"
 
 /** One copy of the machine: either the replayed one, or one restored from a snapshot. */
@@ -98,6 +100,13 @@ interface Kept extends Pick<RunningVersion, "history" | "keys"> {
   readonly compared: Map<string, { readonly index: LogIndex; readonly isSame: boolean }>
 }
 
+/** A difference from the servers, and the entry at which it shows. */
+interface Difference {
+  readonly text: string
+  readonly index: LogIndex
+  readonly causes?: string
+}
+
 export class Verifier {
   readonly #replayed: Copy
   readonly #since: Checksums.Reading
@@ -111,6 +120,8 @@ export class Verifier {
    */
   #comparableAfter: LogIndex
   #version: number
+  #budget = new LoggedStates.Budget()
+  #otherState: Difference | undefined
 
   constructor(replayed: Copy, base: LogIndex) {
     this.#replayed = replayed
@@ -140,6 +151,7 @@ export class Verifier {
   }
 
   beforeBlock(block: ReadonlyArray<Entry>): void {
+    this.#budget.earn(block)
     this.#numbers = new Map()
     for (const { index, payload } of block) {
       if (payload._tag !== "SessionCommand") continue
@@ -198,6 +210,30 @@ export class Verifier {
     return index === undefined ? undefined : `at entry ${index}, these handlers compute other events`
   }
 
+  /** Compares the state with a logged checksum. Call it right after the entry `told.index`. */
+  compareLogged(told: LoggedStates.LoggedState): Effect.Effect<void> {
+    const { hashing } = this.#replayed
+    const isUnstable = hashing.replay?.()?.instability !== undefined
+    if (isUnstable || this.#otherState !== undefined || !this.#budget.isLeft) return Effect.void
+    return Effect.map(LoggedStates.compare(hashing, told, this.#budget), (verdict) => {
+      if (verdict !== "Other") return
+      this.#otherState = { ...upTo(told.index, "another state"), causes: LoggedStates.otherCauses(hashing, told) }
+    })
+  }
+
+  /** Returns the first difference from the checksums in the log. */
+  #loggedDifference(): Difference | undefined {
+    const { differsAt } = this.#replayed.running.outcomes
+    const isFirst = differsAt !== undefined && differsAt < (this.#otherState?.index ?? Infinity)
+    return isFirst ? upTo(differsAt, "other results or events") : this.#otherState
+  }
+
+  /** Fails if a logged checksum has differed. Call it where the replay ends without a `Check`. */
+  readonly verifyLogged: Effect.Effect<void, HistoryError> = Effect.suspend(() => {
+    const difference = this.#loggedDifference()
+    return difference === undefined ? Effect.void : Effect.fail(differs(difference, undefined, this.#verified))
+  })
+
   /**
    * Compares the replay with the servers' record in `check`, and fails if they differ. Call it
    * right after applying the entry at the index of `check`.
@@ -208,18 +244,21 @@ export class Verifier {
     const verified = this.#verified
     const kept = this.#kept
     this.#kept = undefined
+    this.#budget = new LoggedStates.Budget()
     verified.upTo = index
     verified.lacksSessions = kept !== undefined && kept.sessions !== firstKeptOf(sessions)
     // Skip a machine whose checksums can differ between processes even with the same handlers, for
     // example because the order of a `HashMap` in its state is random (`UnstableKeys.ts`).
-    if (hashing.replay?.()?.instability !== undefined) return
+    if (hashing.replay?.()?.instability !== undefined) return yield* this.verifyLogged
     const [what, noted, found] = "results" in check
       ? ["other results", check.results, Checksums.resultsSince(hashing, this.#since)]
       : ["another state", "states" in check ? check.states : kept?.states ?? [], yield* statesOf(hashing)]
-    const difference = Checksums.findDifferent(noted, found).length > 0
-      ? `up to entry ${index}, these handlers compute ${what}`
-      : kept && this.#compareKept(kept)
-    if (difference !== undefined) return yield* differs(difference, check, verified)
+    const logged = this.#loggedDifference()
+    // Prefer the snapshot's finding, because it can name the very command.
+    const text = Checksums.findDifferent(noted, found).length > 0
+      ? upTo(index, what).text
+      : (kept && this.#compareKept(kept)) ?? logged?.text
+    if (text !== undefined) return yield* differs({ index, ...logged, text }, check, verified)
     // Count the check as passed only if a pair of checksums was really compared. Checksums made
     // with different schemas are skipped, so finding no difference may prove nothing.
     if (!noted.some((one) => found.some((own) => own.machine === one.machine && own.layout === one.layout))) return
@@ -238,13 +277,18 @@ export class Verifier {
 export const droppedSessions = "the cluster has dropped sessions whose unconfirmed answers were too large, "
   + "so the replay may run commands that the cluster refused"
 
-const differs = (difference: string, check: Check, { lacksSessions }: Verified): HistoryError =>
+const upTo = (index: LogIndex, what: string): Difference => ({
+  index,
+  text: `up to entry ${index}, these handlers compute ${what}`
+})
+
+const differs = (difference: Difference, check: Check | undefined, { lacksSessions }: Verified): HistoryError =>
   new HistoryError({
     reason: "Differs",
-    message: `${difference} than the servers did. `
+    message: `${difference.text} than the servers did. ${difference.causes ?? ""}`
       + (lacksSessions ? `The cause may be that ${droppedSessions}. ` : "")
       + "Replay with the handlers that ran then, and with their version of each function that they call. "
       + "To try a change, declare it as the next version, and pass upgrade: true. "
-      + `To see the steps without this check, pass to: ${check.index - 1}`
-      + ("snapshot" in check ? `. To go on from the servers' state, pass from: ${check.index + 1}` : "")
+      + `To see the steps without this check, pass to: ${difference.index - 1}`
+      + (check && "snapshot" in check ? `. To go on from the servers' state, pass from: ${check.index + 1}` : "")
   })
