@@ -269,6 +269,17 @@ export class Storage extends Context.Service<Storage, {
     readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
   }
   /**
+   * Stores which conversions of a state this server is trying. The rules of `machineNotes` apply.
+   * Without this optional property, a conversion that exhausts the heap ends the same server again
+   * after each restart.
+   *
+   * @since 0.8.0
+   */
+  readonly trialNotes?: {
+    readonly read: Effect.Effect<Uint8Array | undefined, StorageError>
+    readonly write: (notes: Uint8Array) => Effect.Effect<void, StorageError>
+  }
+  /**
    * Stores checksums, with which a restarted server checks that replaying its log gives the same
    * results as before. The rules of `machineNotes` apply.
    *

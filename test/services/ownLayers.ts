@@ -15,6 +15,7 @@ export const bareStorage = Layer.effect(Storage)(Effect.map(Storage, (storage) =
     "machineNotes",
     "prepareSnapshot",
     "space",
+    "trialNotes",
     "verdictNotes",
     "writes"
   ])

@@ -1,8 +1,9 @@
 /**
  * The file `machine` of a node's directory, with the node's notes about its state machine
- * (`Storage.machineNotes`), such as the schemas with which the log was written. Two other files
+ * (`Storage.machineNotes`), such as the schemas with which the log was written. Three other files
  * have the same format: `verdict` says whether this server's state has diverged from the
- * majority's, and `checksums` lets a restarted server check its replay of the log.
+ * majority's, `checksums` lets a restarted server check its replay of the log, and `trials` lists
+ * the conversions of states that are running.
  *
  * ```
  * file = magic "TITANMAC" · version u32 = 1 · CRC u32 of the file's other bytes · id of the directory, 32 characters · notes   (integers are big-endian)
@@ -32,7 +33,7 @@ const notesAt = 48
  */
 const bytesMax = 64 << 20
 
-export type Name = "machine" | "verdict" | "checksums"
+export type Name = "machine" | "verdict" | "checksums" | "trials"
 
 const damaged = (path: string, problem: string): StorageError =>
   new StorageError({

@@ -409,6 +409,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
     machineNotes: notesIn("machine", directory, identity, () => opened),
     verdictNotes: notesIn("verdict", directory, identity, () => opened),
+    trialNotes: notesIn("trials", directory, identity, () => opened),
     checksumNotes: notesIn("checksums", directory, identity, () => opened),
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>

@@ -225,12 +225,15 @@ const inJson = (
   isKnown,
   command: command && ((old) => JsonDraft.finish(command(old), "command")),
   event: event && ((old) => JsonDraft.finish(event(old), "event")),
-  state: state && function*(old) {
+  state: state && Object.assign(function*(old: object) {
     const result = yield* calling(state, old)
     if (typeof result !== "object" || result === null) throw new TypeError("it must return an object or an array")
     yield* JsonDraft.checking(result, "state")
     return result
-  }
+  }, {
+    // A server recognizes a corrected conversion by its text (`TrialRecord.ts`).
+    toString: () => String(state)
+  })
 })
 
 /**

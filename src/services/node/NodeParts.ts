@@ -211,7 +211,7 @@ export const make = Effect.fnUntraced(function*(
   const canCopy = (): boolean => !snapshots.holdsCopy() && !copyWork.isRunning()
   const notes = machine.nodeHooks?.hasFixedRules === true ? undefined : storage.checksumNotes
   const checksums = notes && new ChecksumKeeper({ ...forCopies, notes, canCopy }, replayed)
-  const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory })
+  const upgrades = new Upgrades({ ...forCopies, stored: schemas.storedVersions, levels, fork, memory, heap })
 
   const { agings, clocks, sources } = sourcesOf(base, { checksums, levels, memory, schemas, timelines, upgrades })
   const monitors = { leaderless, progress, diskMonitor }

@@ -48,6 +48,8 @@ export interface UpgradeHooks {
   readonly running: () => number
   /** Returns the schemas of a version. Never call the `apply` of the returned `Format`. */
   readonly formatOf: (version: number) => Format | undefined
+  /** Returns the source of the function `state` that converts to `version`, if there is one. */
+  readonly functionText: (version: number) => string | undefined
   /**
    * Converts the present state and timers to the next version as a test, and changes nothing. It
    * pauses regularly, so that the server can do other work. The switch reuses the result if the

@@ -99,6 +99,7 @@ const versionsOf = (running: RunningVersion): UpgradeHooks => ({
   })?.definition.version,
   running: () => running.number,
   formatOf: (version) => running.find(version)?.format,
+  functionText: (version) => running.find(version)?.definition.conversions?.state?.toString(),
   hasCommands: () => running.hasCommands,
   declared: () => running.declared,
   onDeclared: (layout) => void (running.declared = layout),

@@ -15,6 +15,7 @@ import type { NodeBase } from "../NodePart.ts"
 import { retryMs } from "../own-entries/OwnEntries.ts"
 import type { Answer } from "./SwitchStep.ts"
 import type { Question, TrialNote } from "./TrialNotes.ts"
+import { endedProcess, type TrialRecord } from "./TrialRecord.ts"
 
 export interface Parts extends NodeBase {
   /** Runs work until the node stops. */
@@ -22,6 +23,8 @@ export interface Parts extends NodeBase {
   readonly send: (to: NodeId, note: TrialNote) => void
   readonly memory: Pick<MemoryKeeper, "hasFree"> | undefined
   readonly copyWork: CopyWork
+  /** `undefined` if the storage keeps no such notes. */
+  readonly record: TrialRecord | undefined
 }
 
 /**
@@ -38,6 +41,8 @@ interface Asked {
   isAnswerDue: boolean
   work?: Fiber.Fiber<void>
   result?: Answer
+  /** The answer to "Prepare". It is "Reading" while the server reads its `TrialRecord`. */
+  readiness?: Answer | "Reading"
 }
 
 export class MemberTrial {
@@ -94,16 +99,34 @@ export class MemberTrial {
     }
     if (!asked.isAnswerDue || state.lastApplied < index) return
     if (step === "Try") asked.work ??= this.#parts.fork(this.#convert(asked))
-    const answer: Answer | undefined = step === "Try" ? asked.result : { _tag: "Ready" }
+    const answer: Answer | undefined = step === "Try" ? asked.result : this.#readiness(asked)
     if (answer === undefined) return
     asked.isAnswerDue = false
     this.#parts.send(asked.leader, { _tag: "Answered", machine, term, beganMs, answer })
   }
 
-  /**
-   * Tries the conversion only if the heap has room for it. All members convert at the same time, so
-   * running out of memory would crash all of them, and again after every restart.
-   */
+  /** Identifies the conversion that the leader asks for, if it has a function `state`. */
+  #conversionOf({ question: { machine, version } }: Asked): string | undefined {
+    const text = this.#versions.functionText(version)
+    return text && `${machine} ${version} ${text}`
+  }
+
+  /** Refuses a conversion that has ended the previous process before any other member tries it. */
+  #readiness(asked: Asked): Answer | undefined {
+    if (asked.readiness !== undefined) return asked.readiness === "Reading" ? undefined : asked.readiness
+    const { fork, offer, record } = this.#parts
+    const conversion = this.#conversionOf(asked)
+    const ready: Answer = { _tag: "Ready", needsTurns: conversion !== undefined }
+    if (conversion === undefined || record === undefined) return ready
+    asked.readiness = "Reading"
+    fork(Effect.map(record.hasEndedProcess(conversion), (has) => {
+      asked.readiness = has ? endedProcess : ready
+      offer(ticked)
+    }))
+    return undefined
+  }
+
+  /** Tries the conversion only if the heap has room for it, because the process would end. */
   #tryIfRoom(): Effect.Effect<Trial> {
     const { copyWork, memory } = this.#parts
     const failed: Trial = { _tag: "Failed", problem: needsMemory }
@@ -127,9 +150,12 @@ export class MemberTrial {
   }
 
   #convert(asked: Asked): Effect.Effect<void> {
+    const conversion = this.#conversionOf(asked)
+    const trial = this.#tryWhenRestored()
+    const noted = conversion === undefined ? trial : this.#parts.record?.during(conversion, trial) ?? trial
     // Delay the conversion, which blocks the process, so that a leader first sends its requests to
-    // the other members. All members then convert at the same time.
-    return Effect.map(Effect.delay(this.#tryWhenRestored(), 1), (result) => {
+    // the other members.
+    return Effect.map(Effect.delay(noted, 1), (result) => {
       asked.result = result._tag === "Failed"
         ? { _tag: "Failed", problem: result.problem.slice(0, problemLengthMax) }
         : result

@@ -11,12 +11,15 @@
  * corrected conversion would later replay the same entry with another outcome. So every member
  * first tries the conversion on the same state, which is called a *trial*. The machine's commands
  * wait from the trial until the entry is applied.
+ *
+ * A program's function `state` can exhaust the heap, which ends the process. So if a member has
+ * such a function, the members take turns, and the first failure ends the trial.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 
 export type Answer =
-  | { readonly _tag: "Ready" }
+  | { readonly _tag: "Ready"; readonly needsTurns?: boolean }
   | { readonly _tag: "Converted"; readonly hash: string }
   | { readonly _tag: "Failed"; readonly problem: string }
 
@@ -37,6 +40,9 @@ export interface Trial {
   readonly members: ReadonlyArray<NodeId>
   readonly index: LogIndex
   readonly answers: ReadonlyMap<NodeId, Answer>
+  readonly hasTurns: boolean
+  /** The member that converts now, if they take turns. Each turn may last `patienceMs`. */
+  readonly turn?: { readonly id: NodeId; readonly beganMs: number }
 }
 
 interface Failed {
@@ -61,7 +67,10 @@ export interface Facts {
    * `holdUpgrades`.
    */
   readonly isPossible: boolean
+  /** The members in the order of their turns. */
   readonly members: ReadonlyArray<NodeId>
+  /** The members that are not connected, or lack the next version. */
+  readonly lacking: ReadonlyArray<NodeId>
   readonly lastIndex: LogIndex
   /** An estimate of the state's size. */
   readonly bytes: number
@@ -94,8 +103,11 @@ export const holdsCommands = (phase: Phase): boolean => isTrial(phase) && phase.
 export const retriesSoon = (phase: Phase, nowMs: number): boolean =>
   phase._tag === "Failed" && (phase.isOverdue === true || phase.retryAtMs <= nowMs)
 
-export const unanswered = ({ answers, members }: Trial): ReadonlyArray<NodeId> =>
-  members.filter((id) => !answers.has(id))
+const unanswered = ({ answers, members }: Trial): ReadonlyArray<NodeId> => members.filter((id) => !answers.has(id))
+
+/** Returns the members from which the leader expects an answer now. */
+export const awaited = (trial: Trial): ReadonlyArray<NodeId> =>
+  trial._tag === "Trying" && trial.hasTurns ? unanswered(trial).slice(0, 1) : unanswered(trial)
 
 const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Trial => ({
   _tag: "Preparing",
@@ -103,11 +115,14 @@ const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Tr
   patienceMs: Math.min(patienceMsMax, Math.max(leastMs, patienceMsMin + Math.round(bytes / bytesPerMs))),
   members,
   index: lastIndex,
-  answers: new Map()
+  answers: new Map(),
+  hasTurns: false
 })
 
+const timedFromMs = ({ beganMs, turn }: Trial): number => turn?.beganMs ?? beganMs
+
 const overdue = (trial: Trial, nowMs: number): Failed => {
-  const late = unanswered(trial).join(" ") || "the leader"
+  const late = awaited(trial).join(" ") || "the leader"
   const { patienceMs } = trial
   const within = `within ${Math.round(patienceMs / 1000)} s`
   if (trial._tag !== "Trying") {
@@ -116,7 +131,7 @@ const overdue = (trial: Trial, nowMs: number): Failed => {
   }
   // This exceeds the limit if the conversion has blocked the leader. Doubling only the limit would
   // then stop the servers for further attempts that are certain to fail.
-  const tookMs = Math.round(nowMs - trial.beganMs)
+  const tookMs = Math.round(nowMs - timedFromMs(trial))
   const unfinished = `${late} did not finish the conversion ${within}`
   if (tookMs >= patienceMsMax) {
     const problem = `${unfinished}. Deploy a faster conversion, or restart a server to try this one again`
@@ -137,32 +152,52 @@ const problemIn = ({ answers }: Trial): string | undefined => {
     : undefined
 }
 
-/** Returns the phase after a turn of the leader. */
+/**
+ * Returns the phase while no switch is possible. A member that was lost in its turn may be asked
+ * again, because it knows after its restart whether the conversion has ended it (`TrialRecord.ts`).
+ */
+const suspended = (phase: Phase, { lacking, nowMs }: Facts): Phase => {
+  if (phase._tag === "Failed") return { ...phase, retryAtMs: nowMs }
+  if (phase._tag !== "Trying" || phase.turn === undefined || !lacking.includes(phase.turn.id)) return idle
+  const problem = `${phase.turn.id} was lost while it tried the conversion, which may have exhausted its heap`
+  return { _tag: "Failed", problem, retryAtMs: nowMs, patienceMs: phase.patienceMs }
+}
+
+/** Returns the phase after a turn of the leader's loop. */
 export const onTurn = (phase: Phase, facts: Facts): Phase => {
   const { isPossible, members, nowMs } = facts
-  if (!isPossible) return phase._tag === "Failed" ? { ...phase, retryAtMs: nowMs } : idle
+  if (!isPossible) return suspended(phase, facts)
   if (phase._tag === "Idle") return begin(facts, 0)
   if (phase._tag === "Failed") return nowMs < phase.retryAtMs ? phase : begin(facts, phase.patienceMs)
   if (members.length !== phase.members.length || !members.every((id) => phase.members.includes(id))) return idle
-  // Wait for all answers, even if one member has failed already. The others may still be blocked by
-  // the conversion, and need the longer timeouts.
-  const isAnswered = unanswered(phase).length === 0
-  if (isAnswered && phase._tag === "Preparing") return { ...phase, _tag: "Draining" }
-  if (isAnswered && phase._tag === "Trying") {
-    const problem = problemIn(phase)
-    if (problem === undefined) return { ...phase, _tag: "Switching" }
+  const [next] = unanswered(phase)
+  // If the members convert at the same time, wait for all answers, even if one has failed already.
+  // The others may still be blocked by the conversion, and need the longer timeouts.
+  const problem = next === undefined || phase.hasTurns ? problemIn(phase) : undefined
+  if (problem !== undefined) {
     return { _tag: "Failed", problem, retryAtMs: nowMs + retryMs, patienceMs: phase.patienceMs }
   }
-  return phase._tag === "Switching" || nowMs < phase.beganMs + phase.patienceMs ? phase : overdue(phase, nowMs)
+  if (next === undefined && phase._tag === "Preparing") return { ...phase, _tag: "Draining" }
+  if (next === undefined && phase._tag === "Trying") return { ...phase, _tag: "Switching" }
+  if (next !== undefined && phase._tag === "Trying" && phase.hasTurns && next !== phase.turn?.id) {
+    return { ...phase, turn: { id: next, beganMs: nowMs } }
+  }
+  return phase._tag === "Switching" || nowMs < timedFromMs(phase) + phase.patienceMs ? phase : overdue(phase, nowMs)
 }
 
 /** Called when the log has all accepted commands, and ends at `index`. */
 export const onDrained = (phase: Phase, index: LogIndex): Phase =>
   phase._tag === "Draining" ? { ...phase, _tag: "Trying", index, answers: new Map() } : phase
 
+const fits = (answer: Answer, { _tag }: Trial): boolean =>
+  _tag === "Preparing" ? answer._tag !== "Converted" : _tag === "Trying" && answer._tag !== "Ready"
+
 /** Counts an answer to the trial that began at `beganMs`. Answers may be late or repeated. */
 export const onAnswer = (phase: Phase, from: NodeId, beganMs: number, answer: Answer): Phase =>
-  isTrial(phase) && phase.beganMs === beganMs && phase.members.includes(from)
-    && phase._tag === (answer._tag === "Ready" ? "Preparing" : "Trying")
-    ? { ...phase, answers: new Map(phase.answers).set(from, answer) }
+  isTrial(phase) && phase.beganMs === beganMs && phase.members.includes(from) && fits(answer, phase)
+    ? {
+      ...phase,
+      answers: new Map(phase.answers).set(from, answer),
+      hasTurns: phase.hasTurns || (answer._tag === "Ready" && answer.needsTurns === true)
+    }
     : phase

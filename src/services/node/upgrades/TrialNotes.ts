@@ -20,7 +20,11 @@ export type Question = typeof Question.Type
 
 const Answered = Schema.TaggedStruct("Answered", {
   ...trial,
-  answer: Schema.TaggedUnion({ Ready: {}, Converted: { hash: Schema.String }, Failed: { problem: Schema.String } })
+  answer: Schema.TaggedUnion({
+    Ready: { needsTurns: Schema.optionalKey(Schema.Boolean) },
+    Converted: { hash: Schema.String },
+    Failed: { problem: Schema.String }
+  })
 })
 
 export type TrialNote = Question | typeof Answered.Type

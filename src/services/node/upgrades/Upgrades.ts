@@ -10,14 +10,17 @@ import { commandsOf } from "../../machine/interface/Packs.ts"
 import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Topics } from "../cluster/PeerNotes.ts"
+import type { Heap } from "../memory/Heap.ts"
 import type { NodePart } from "../NodePart.ts"
 import type { Source } from "../own-entries/OwnEntries.ts"
 import type { InnerRequests } from "../requests/NodeRequests.ts"
 import { StateWaiters } from "../waiting/StateWaiters.ts"
 import { topic, type TrialNote } from "./TrialNotes.ts"
+import { TrialRecord } from "./TrialRecord.ts"
 import { type Parts as SwitchParts, UpgradeCoordinator } from "./UpgradeCoordinator.ts"
 
-interface Parts extends Omit<SwitchParts, "send"> {
+interface Parts extends Omit<SwitchParts, "record" | "send"> {
+  readonly heap: Pick<Heap, "max"> | undefined
   /** The version of each machine in the snapshot that the node has started with. */
   readonly stored: ReadonlyMap<string, number>
 }
@@ -37,13 +40,14 @@ export class Upgrades implements NodePart {
   readonly sources: ReadonlyArray<Source>
 
   constructor(parts: Parts) {
-    const { fork, state, stored, transport } = parts
+    const { fork, heap, state, storage, stored, transport } = parts
+    const record = storage.trialNotes && new TrialRecord(storage.trialNotes, heap?.max.heap)
     const send = (to: NodeId, note: TrialNote): void =>
       to === state().id ? this.#deliver(to, note) : void fork(transport.sendNote(to, topic.encode(note)))
     this.#parts = parts
     this.#coordinators = versionedIn(parts.machine)
       .filter(({ versions }) => versions.newest > 1)
-      .map((machine) => new UpgradeCoordinator(machine, stored.get(machine.name) ?? 1, { ...parts, send }))
+      .map((machine) => new UpgradeCoordinator(machine, stored.get(machine.name) ?? 1, { ...parts, record, send }))
     const gates = (mustWait: (one: UpgradeCoordinator, state: NodeState) => boolean): ReadonlyArray<Gate> =>
       this.#coordinators.map((one) => ({
         commandIn: one.machine.commandIn,

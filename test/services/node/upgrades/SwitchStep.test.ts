@@ -1,9 +1,16 @@
-import { assert, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as SwitchStep from "../../../../src/services/node/upgrades/SwitchStep.ts"
 
 const { idle, onAnswer, onDrained, onTurn, retryMs } = SwitchStep
 
-const facts: SwitchStep.Facts = { nowMs: 0, isPossible: true, members: ["n1", "n2"], lastIndex: 5, bytes: 0 }
+const facts: SwitchStep.Facts = {
+  nowMs: 0,
+  isPossible: true,
+  members: ["n1", "n2"],
+  lacking: [],
+  lastIndex: 5,
+  bytes: 0
+}
 
 const answered = (phase: SwitchStep.Phase, answer: SwitchStep.Answer, beganMs = 0): SwitchStep.Phase =>
   onTurn(facts.members.reduce((next, id) => onAnswer(next, id, beganMs, answer), phase), facts)
@@ -21,6 +28,34 @@ it("switches only after all members have converted the state of this trial", () 
 it("releases the commands if a member is lost or added", () => {
   assert.strictEqual(onTurn(trying, { ...facts, isPossible: false }), idle)
   assert.strictEqual(onTurn(answered(trying, converted), { ...facts, members: ["n1", "n2", "n3"] }), idle)
+})
+
+describe("with a function state", () => {
+  const inTurns = onTurn(onDrained(answered(onTurn(idle, facts), { _tag: "Ready", needsTurns: true }), 7), facts)
+  const awaitedIn = (phase: SwitchStep.Phase) => SwitchStep.isTrial(phase) ? SwitchStep.awaited(phase) : []
+
+  it("gives the members a turn each, with a time limit of its own", () => {
+    const second = onTurn(onAnswer(inTurns, "n1", 0, converted), { ...facts, nowMs: 9000 })
+    assert.deepStrictEqual([inTurns, second].map(awaitedIn), [["n1"], ["n2"]])
+    assert.strictEqual(onTurn(second, { ...facts, nowMs: 18_999 }), second)
+    assert.deepInclude(onTurn(second, { ...facts, nowMs: 19_000 }), { _tag: "Failed", patienceMs: 20_000 })
+    assert.strictEqual(onTurn(onAnswer(second, "n2", 0, converted), facts)._tag, "Switching")
+  })
+
+  it("asks no further member after one has failed or is lost", () => {
+    assert.strictEqual(
+      onTurn(onAnswer(inTurns, "n1", 0, { _tag: "Failed", problem: "it threw" }), facts)._tag,
+      "Failed"
+    )
+    assert.strictEqual(onTurn(inTurns, { ...facts, isPossible: false, lacking: ["n1"] })._tag, "Failed")
+    assert.strictEqual(onTurn(inTurns, { ...facts, isPossible: false, lacking: ["n2"] }), idle)
+  })
+
+  it("holds no command if a member refuses to prepare", () => {
+    const refused = onAnswer(onTurn(idle, facts), "n2", 0, { _tag: "Failed", problem: "it ended" })
+    const failed = onTurn(onAnswer(refused, "n1", 0, { _tag: "Ready" }), facts)
+    assert.deepInclude(failed, { _tag: "Failed", problem: "on n2, it ended" })
+  })
 })
 
 it("repeats a failed conversion rarely, but at once after a restart", () => {
