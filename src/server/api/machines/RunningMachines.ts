@@ -41,10 +41,15 @@ export interface Running {
   readonly hasVersions: boolean
   readonly procedures: ReadonlyArray<Callable>
   readonly resultChangedAt: ServedSchemas["resultChangedAt"]
+  readonly mayHideValue: ServedSchemas["mayHideValue"]
   readonly on: LiveProtocol<AnyRequest, AnyReply, AnyRequest, AnyReply>["on"]
 }
 
-const make = (hosted: Hosted, { all, resultChangedAt }: ServedSchemas, running: VersionSchema): Running | undefined => {
+const make = (
+  hosted: Hosted,
+  { all, mayHideValue, resultChangedAt }: ServedSchemas,
+  running: VersionSchema
+): Running | undefined => {
   const catalog = Catalog.find(running)
   if (catalog === undefined) return undefined
   const [earlier, later] = Arr.splitAt(all, all.indexOf(running))
@@ -70,6 +75,7 @@ const make = (hosted: Hosted, { all, resultChangedAt }: ServedSchemas, running: 
       ...catalog.queries.map(callable("query", "read"))
     ],
     resultChangedAt,
+    mayHideValue,
     // Include the earlier versions. A retry with an old idempotency key gets the stored reply,
     // which may need an earlier version's schema to be decoded.
     on: accessTo([...earlier, running] as unknown as Versions, { allowsPacks: true })

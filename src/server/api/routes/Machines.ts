@@ -13,7 +13,7 @@ import * as ErrorResponse from "../../../services/errors/ErrorResponse.ts"
 import { withoutOutcome } from "../../../services/errors/OutcomePrefix.ts"
 import { OutcomeUnknown } from "../../../services/errors/RaftErrors.ts"
 import * as DropEntries from "../../../services/machine/encoding/DropEntries.ts"
-import type { Malformed } from "../../../services/machine/encoding/Reply.ts"
+import { type Malformed, understood } from "../../../services/machine/encoding/Reply.ts"
 import type { AnyReply, AnyRequest } from "../../../services/procedures/Procedures.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
@@ -84,6 +84,17 @@ const unreadableReply = (): OutcomeUnknown =>
     value: "this number of the session has a reply that the running version can't read; the command may have run"
   })
 
+/** Withholds a session's stored reply if its bytes show that it may have had another type. */
+const checking = ({ mayHideValue }: Running, target: Target): Target => ({
+  ...target,
+  propose: (bytes) =>
+    Effect.filterOrFail(
+      target.propose(bytes),
+      (reply) => reply[0] !== understood || mayHideValue?.(reply) !== true,
+      unreadableReply
+    )
+})
+
 const propose = Effect.fnUntraced(function*(
   { isNewCommand }: Caller,
   node: Node,
@@ -101,15 +112,19 @@ const propose = Effect.fnUntraced(function*(
   const mayBeOlder = inSession !== undefined && machine.version > 1
   // A stored reply of a former type may even decode, to another value. A session's id is the index
   // of the entry that opened it.
-  const mayBeMisread = inSession !== undefined && inSession.session < (machine.resultChangedAt?.(command._tag) ?? 0)
-    && isNewCommand?.(inSession) === false
+  const isRepeated = inSession !== undefined && isNewCommand?.(inSession) === false
+  const mayBeMisread = isRepeated && inSession.session < (machine.resultChangedAt?.(command._tag) ?? 0)
   const isOwn = ({ _tag }: AnyReply): boolean => _tag === command._tag || _tag === `${command._tag}.Failed`
-  const reply = yield* write(node, inSession, (target) =>
-    accessOf(machine)(target).propose(command).pipe(
-      Effect.catchDefect((defect) => mayBeOlder ? Effect.fail(unreadableReply()) : Effect.die(defect)),
-      // A reused sequence number returns the reply of another procedure. `write` reports that.
-      Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
-    ))
+  const reply = yield* write(
+    node,
+    inSession,
+    (target) =>
+      accessOf(machine)(isRepeated ? checking(machine, target) : target).propose(command).pipe(
+        Effect.catchDefect((defect) => mayBeOlder ? Effect.fail(unreadableReply()) : Effect.die(defect)),
+        // A reused sequence number returns the reply of another procedure. `write` reports that.
+        Effect.tap((found) => isOwn(found) ? Effect.void : Effect.die(`${command._tag} got the reply ${found._tag}`))
+      )
+  )
   return mayBeMisread ? yield* unreadableReply() : [reply, {}] as const
 })
 

@@ -5,6 +5,7 @@
  */
 import * as Version from "effect/Version"
 import type { CheckPlaces } from "../encoding/CheckPlaces.ts"
+import * as FixedWidths from "../encoding/FixedWidths.ts"
 import { between, skippedMember } from "../encoding/SchemaChanges.ts"
 import { behindWrapper, type SchemaLayout } from "../encoding/SchemaLayout.ts"
 import type { Hosted } from "../interface/NodeHooks.ts"
@@ -67,6 +68,8 @@ const hasStricterBound = (gone: Checks, added: Checks): boolean => {
  * an event or a timer's command, only servers with that check would refuse it.
  */
 const isStricter = (gone: Checks, added: Checks): boolean => gone.length === 0 || hasStricterBound(gone, added)
+
+const isOfWidth = (gone: Checks, added: Checks): boolean => FixedWidths.hasRange({ checks: [...gone, ...added] })
 
 const changedPlace = (
   theirs: CheckPlaces,
@@ -172,6 +175,9 @@ export const compare = (hosted: Hosted, announcement: AnnouncedLayouts.Announcem
     const stricter = checks && places && editedCheck(checks.places, places, furtherLevels)
     return stricter === undefined ? { _tag: "Unknown" } : { _tag: "Changed", change: stricter, isCertain }
   }
+  // A server that announces no widths shows them by their checks, whatever its version of Effect.
+  const range = checks && places && changedPlace(checks.places, places, isOfWidth)
+  if (range !== undefined) return { _tag: "Changed", change: range, isCertain: true }
   const change = checks && places ? changedPlace(checks.places, places) : changedList(other.layout, own)
   return change === undefined ? { _tag: "Same" } : { _tag: "Changed", change, isCertain }
 }

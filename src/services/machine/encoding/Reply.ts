@@ -152,8 +152,8 @@ export const isKeyReused = (reply: Uint8Array): boolean => reply[0] === keyReuse
 
 /**
  * The reply if a command's idempotency key is already stored, but the leader can't tell whether the
- * payload is the same. Only a leader gives this reply, never `apply`, because it depends on which
- * versions the leader's program has.
+ * payload is the same, or whether the stored reply has the present type. Only a leader gives this
+ * reply, never `apply`, because it depends on the leader's program.
  */
 export const keyKnown: Uint8Array = Uint8Array.of(keyReusedMark, 1)
 

@@ -55,6 +55,8 @@ export interface ServedSchemas extends VersionSchemas {
    * session that was opened before it may have a reply of the former type (`KeptReplies.ts`).
    */
   readonly resultChangedAt?: (procedure: string) => number
+  /** Returns true if the running version may read a value in a successful reply as absent. */
+  readonly mayHideValue?: (reply: Uint8Array) => boolean
   /**
    * Rewrites a repeated command to match what is stored for its first call (`KeyMatching.ts`).
    * Returns `undefined` if the command needs no change.

@@ -182,6 +182,7 @@ const servedSchemasOf = (running: RunningVersion, chain: Chain, matching: KeyMat
     ...versionSchemasOf(contractsOf(chain)),
     running: () => running.number,
     resultChangedAt: running.replies.changedAt,
+    mayHideValue: (reply) => running.replies.mayHideValue({ reply, version: running.number }),
     ...(hasKeys && { matchKey })
   }
 }
@@ -239,7 +240,8 @@ export const make = (chain: Chain, running: RunningVersion = new RunningVersion(
     versionSchemasOf(contracts).convert,
     running.keys,
     keyRecordsOf(chain),
-    warn
+    warn,
+    running.replies.isInDoubt
   )
   const { all, apply, consumers, history } = running
   const { levels } = Arr.lastNonEmpty(chain).declared()

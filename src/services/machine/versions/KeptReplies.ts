@@ -5,7 +5,10 @@
  *
  * A program that would misread the reply of a key refuses the snapshot. A machine can't see the
  * replies of sessions, so for those it records when each procedure's result last changed its type.
+ *
+ * Earlier snapshots lack the part, so a reply is also tested when its call is repeated.
  */
+import { memoize } from "effect/Function"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../../domain/Entry.ts"
@@ -13,6 +16,7 @@ import * as SlicedWork from "../../scheduling/SlicedWork.ts"
 import { refused } from "../compatibility/StateRestoring.ts"
 import { jsonBytes } from "../encoding/JsonBytes.ts"
 import type { Part } from "../encoding/ReducerContent.ts"
+import type { Repeated } from "../encoding/Reply.ts"
 import * as ReplyLosses from "../encoding/ReplyLosses.ts"
 import { byTag, type MemberChanges } from "../encoding/SchemaChanges.ts"
 import { describe, SchemaLayout } from "../encoding/SchemaLayout.ts"
@@ -43,6 +47,8 @@ const hashOf = (tag: string): number | undefined =>
   procedureIn(codec(Schema.Union([Schema.TaggedStruct(tag, {})])).encode({ _tag: tag }))
 
 const writerOf = ({ schemas, version }: Definition): Writer => ({ version, result: describe(schemas.result) })
+
+const hidingIn = memoize(({ maker, schemas }: Definition) => ReplyLosses.mayHideValue(schemas.result, maker))
 
 const refusal = (tag: string, version: number, change: string): Error =>
   refused(
@@ -118,6 +124,20 @@ export class KeptReplies {
 
   /** See `ServedSchemas.resultChangedAt`. */
   readonly changedAt = (procedure: string): LogIndex => this.#changedAt.get(procedure) ?? 0
+
+  /** Returns true if this program may read a value in the reply as absent. */
+  readonly mayHideValue = ({ reply, version }: Repeated): boolean => {
+    const own = this.#find(version)
+    return own !== undefined && hidingIn(own)(reply.subarray(1))
+  }
+
+  /** Like `mayHideValue`, for the reply of a key. `restore` has checked those of known writers. */
+  readonly isInDoubt = (kept: Repeated): boolean => {
+    const hash = procedureIn(kept.reply.subarray(1))
+    const isWriter = ({ tags, version }: Writer): boolean =>
+      version === kept.version && (tags?.some((tag) => hashOf(tag) === hash) ?? true)
+    return this.mayHideValue(kept) && !this.#others.some(isWriter)
+  }
 
   /** Records that the results of `running` replace those of `earlier` after the entry `index`. */
   noteChanges(earlier: ReadonlyArray<Writer>, running: number, index: LogIndex): void {

@@ -5,6 +5,7 @@
  * never has to compute a key.
  */
 import * as Equal from "effect/Equal"
+import { flow } from "effect/Function"
 import * as Iterable from "effect/Iterable"
 import * as Result from "effect/Result"
 import * as KeyEntries from "../encoding/KeyEntries.ts"
@@ -67,6 +68,8 @@ export class KeyMatching {
   readonly #convert: VersionSchemas["convert"]
   readonly #keys: KeyTable
   readonly #warn: (text: string) => void
+  /** Withholds a stored reply that the client may misread. */
+  readonly #checked: (reply: Uint8Array) => Uint8Array
   readonly #fingerprints = new Map<Contract, Fingerprints<unknown>>()
   /**
    * Maps the hash of a procedure's name (`procedureIn`) to the version in which it was last seen to
@@ -79,13 +82,18 @@ export class KeyMatching {
     convert: VersionSchemas["convert"],
     keys: KeyTable,
     recordOf: Delivery["keyRecordOf"],
-    warn: (text: string) => void
+    warn: (text: string) => void,
+    isInDoubt: (kept: Reply.Repeated) => boolean
   ) {
     this.#chain = chain
     this.#convert = convert
     this.#keys = keys
     this.recordOf = recordOf
     this.#warn = warn
+    this.#checked = (reply) => {
+      const repeated = Reply.repeatedIn(reply)
+      return repeated !== undefined && isInDoubt(repeated) ? Reply.keyKnown : reply
+    }
   }
 
   #fingerprintsOf(contract: Contract): Fingerprints<unknown> {
@@ -177,8 +185,8 @@ export class KeyMatching {
 
   /**
    * Rewrites a repeated command to carry the key and the fingerprint that are stored for its first
-   * call. Returns `undefined` if the command needs no change. The command must be encoded with the
-   * running version's schema.
+   * call. Returns `undefined` if the command and its reply need no change. The command must be
+   * encoded with the running version's schema.
    */
   match(contract: Contract, command: Uint8Array, isOfLaterVersion: boolean): Matched | undefined {
     const { keepSeconds = 0, keyOf } = contract.schemas[rule] ?? {}
@@ -194,7 +202,7 @@ export class KeyMatching {
     // the first would run.
     if (!isKeyed && !isOfLaterVersion) return undefined
     const isKnown = isKeyed && this.#keys.has(command)
-    if (isKnown && !this.#keys.isReused(command)) return undefined
+    if (isKnown && !this.#keys.isReused(command)) return { command, finish: this.#checked }
     let value: unknown
     let key: string | undefined
     try {
@@ -209,7 +217,10 @@ export class KeyMatching {
       return undefined
     }
     const running: Form = { contract, value, bytes: command }
-    if (isKnown) return this.#withFingerprint(command, running)
+    if (isKnown) {
+      const known = this.#withFingerprint(command, running)
+      return { command: known.command, finish: known.finish ?? this.#checked }
+    }
     this.used.add(tagOf(value))
     const id = hashOf(key)
     if (isKeyed) {
@@ -220,6 +231,6 @@ export class KeyMatching {
     }
     const fingerprint = this.#fingerprintsOf(contract).supplied(value, command)
     const matched = this.#withFingerprint(KeyEntries.keyed(keepSeconds, id, fingerprint, command), running)
-    return { command: matched.command, finish: matched.finish ?? unmarking(contract.version) }
+    return { command: matched.command, finish: matched.finish ?? flow(this.#checked, unmarking(contract.version)) }
   }
 }

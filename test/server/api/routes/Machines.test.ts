@@ -12,7 +12,8 @@ import * as Tokens from "../../../../src/layers/http/Tokens.ts"
 import * as Machine from "../../../../src/services/Machine.ts"
 import * as StateMachine from "../../../../src/services/StateMachine.ts"
 import { directory, freePorts } from "../../../cli/titan.ts"
-import { following, release } from "../../../services/machine/versions/counters.ts"
+import { following, release, type Shape } from "../../../services/machine/versions/counters.ts"
+import { withoutLayouts } from "../../../services/machine/versions/withoutLayouts.ts"
 import { TillLive } from "../../../services/procedures/till.ts"
 import { single } from "../../singleServer.ts"
 import { type Options, request, serve, ShopLive } from "./shop.ts"
@@ -267,6 +268,41 @@ it.live.each([1, 2])(
           yield* request(`${url}/snapshot`, "", close)
         }))
       }
+    })
+)
+
+const optionally = (type: Shape["success"], fee: unknown): Shape => ({
+  success: Schema.Struct({ fee: Schema.optional(type) }),
+  result: { fee }
+})
+
+it.live.each<[string, Shape, Shape, object]>([
+  ["the same type", optionally(Schema.Int, 7), optionally(Schema.Int, 8), { fee: 7 }],
+  ["another optional type", optionally(Schema.Int, 7), optionally(Schema.String, "new"), { outcome: "unknown" }],
+  ["another type", { success: Schema.Int, result: 7 }, { success: Schema.String }, { outcome: "unknown" }]
+])(
+  "a session's reply without a recorded layout is checked: %s",
+  ([, before, after, expected]) =>
+    Effect.gen(function*() {
+      const server = yield* single
+      const url = `${server.peers.n1}/v1`
+      const close = { connection: "close" }
+      const put = (session: string) =>
+        request(
+          `${url}/machines/counter/Put`,
+          { key: 1 },
+          { ...close, "titan-session": session, "titan-sequence": "1" }
+        )
+      const session = yield* Effect.scoped(Effect.gen(function*() {
+        yield* serve({ ...server, machines: { counter: release({ ...before, hasKey: false }) } })
+        const opened = String((yield* until(request(`${url}/sessions`, "", close))).json.session)
+        yield* until(put(opened))
+        yield* request(`${url}/snapshot`, "", close)
+        return opened
+      })).pipe(withoutLayouts)
+      yield* serve({ ...server, machines: { counter: release({ ...after, hasKey: false }) } })
+      yield* until(request(`${url}/machines/counter/Count`, "", close), ({ json }) => json === 1)
+      assert.deepInclude((yield* put(session)).json, expected)
     })
 )
 

@@ -1,8 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { int32, uint32 } from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as Version from "effect/Version"
+import { deflateRawSync, inflateRawSync } from "node:zlib"
 import * as AnnouncedLayouts from "../../../../src/services/machine/compatibility/AnnouncedLayouts.ts"
 import * as SharedParts from "../../../../src/services/machine/compatibility/SharedParts.ts"
 import { alone } from "../../../../src/services/machine/interface/HostedMachines.ts"
@@ -132,6 +134,19 @@ describe("two programs of one version", () => {
     const announced = AnnouncedLayouts.of(serviceOf(withField(above(0))))
     Version.setCurrentVersion(version)
     assert.deepInclude(SharedParts.compare(alone(serviceOf(withField(above(1)))), announced, 0), { isCertain: false })
+  })
+
+  it("certainly differ in a result's width, even beside a server with another Effect that announces no widths", () => {
+    const announced = Object.keys(AnnouncedLayouts.of(serviceOf(counting(Int, { result: uint32 })))).map((name) => {
+      const [, prefix, text = ""] = /^(titan\/checks\/\/1\/)(.*)/.exec(name) ?? []
+      if (prefix === undefined) return [name, 0]
+      const { places } = JSON.parse(inflateRawSync(Buffer.from(text, "base64")).toString())
+      return [prefix + deflateRawSync(JSON.stringify({ effect: "4.1.0", places })).toString("base64"), 0]
+    })
+    const beside = (result: AnySchema) =>
+      SharedParts.compare(alone(serviceOf(counting(Int, { result }))), Object.fromEntries(announced), 0)
+    assert.deepInclude(beside(int32), { _tag: "Changed", isCertain: true })
+    assert.deepInclude(beside(uint32), { _tag: "Same" })
   })
 })
 

@@ -9,6 +9,7 @@ import { open } from "../../../layers/recordedCluster.ts"
 import { quietly } from "../../../layers/storageDirectory.ts"
 import { run } from "../requests/programs.ts"
 import { following, put, type Release, release, type Shape } from "./counters.ts"
+import { withoutLayouts } from "./withoutLayouts.ts"
 
 const { BigInt: Big, Int, NullOr, optional, String: Text, Struct, TaggedStruct, Union } = Schema
 
@@ -67,6 +68,16 @@ describe("a release without a new version", () => {
       for (const live of [release(after), release(before)]) {
         yield* deploy(live)
         assert.deepStrictEqual(yield* call(live), reply)
+      }
+    }))
+
+  it.effect("may lose a field beside an absent one, also after further restarts", () =>
+    Effect.gen(function*() {
+      const { call, deploy } = yield* begin(release(receipt({ fee: optional(Big), tax: optional(Big) }, { fee: 49n })))
+      const narrow = release(receipt({ tax: optional(Big) }))
+      for (let i = 0; i < 2; i++) {
+        yield* deploy(narrow)
+        assert.deepStrictEqual(yield* call(narrow), { id: 7 })
       }
     }))
 
@@ -154,6 +165,55 @@ it.effect("a release may change a result in a new version, but not in an earlier
     assert.match(String(yield* call(both)), /unknown: the command has run/)
     assert.match(yield* refusalOf(following(release(text), text)), misread)
   }))
+
+describe("a reply from a snapshot without layouts of results", () => {
+  const upgraded = Effect.fnUntraced(function*(before: Shape, after: Shape) {
+    const { call, deploy, reply: first } = yield* withoutLayouts(begin(release(before)))
+    const next = release(after)
+    yield* withoutLayouts(deploy(next))
+    const repeated = [yield* call(next)]
+    // The next snapshot has the layout of the new program.
+    yield* deploy(next)
+    return { first, repeated: [...repeated, yield* call(next)] }
+  })
+
+  it.effect.each<[string, Shape, Shape]>([
+    ["an optional field", receipt({ fee: optional(Big) }, { fee: 49n }), receipt({ fee: optional(Text) })],
+    ["a width", receipt({ fee: Schema.optionalKey(int32) }, { fee: 49 }), receipt({ fee: Schema.optionalKey(Int) })],
+    [
+      "a record's values",
+      { success: Schema.Record(Text, NullOr(Big)), result: { fee: 49n } },
+      { success: Schema.Record(Text, NullOr(Text)), result: {} }
+    ]
+  ])("has the outcome unknown after another type for %s", ([, before, after]) =>
+    Effect.gen(function*() {
+      for (const reply of (yield* upgraded(before, after)).repeated) assert.match(String(reply), /unknown: .* has run/)
+    }))
+
+  it.effect("is returned to an unchanged program, and to one with a further field", () =>
+    Effect.gen(function*() {
+      const types = { fee: optional(Big), rate: Schema.Finite, at: Schema.Date, code: Schema.FiniteFromString }
+      const more = {
+        lines: Schema.Array(Struct({ name: Text, width: int32 })),
+        notes: Schema.Record(Text, Schema.Json)
+      }
+      const lines = [{ name: "a", width: 1 }, { name: "a", width: 2 }]
+      const values = { rate: 1.5, at: new Date(0), code: 2.5, lines, notes: { a: [1.5, null] } }
+      const shape = receipt({ ...types, ...more }, values)
+      for (const after of [shape, receipt({ ...types, ...more, tax: optional(Int) })]) {
+        const { first, repeated } = yield* upgraded(shape, after)
+        assert.deepStrictEqual(repeated, [first, first])
+      }
+    }))
+
+  it.effect("is returned without a field that the program has removed", () =>
+    Effect.gen(function*() {
+      const other = Schema.Record(Text, Int)
+      const before = { ...receipt({ fee: optional(Big) }, { fee: 49n }), other }
+      const { repeated } = yield* upgraded(before, { ...receipt({}), other })
+      assert.deepStrictEqual(repeated, [{ id: 7 }, { id: 7 }])
+    }))
+})
 
 it.live("a machine that runs alone reads the layout of its result from the fixture results-1", () =>
   Effect.gen(function*() {
