@@ -23,7 +23,7 @@ export const finder = (written: SchemaLayout, read: SchemaLayout): (bytes: Uint8
     const decoded = Result.try(() => decode(bytes))
     if (Result.isFailure(decoded)) return undefined
     const value = decoded.success
-    parts.prune(value)
+    // A field that is `undefined` counts too, because `mayHideValue` sees its skipped bytes.
     if (parts.find(value) === undefined) return "None"
     parts.prune(value, "All")
     return parts.find(value) === undefined ? "Fields" : "Value"

@@ -71,15 +71,18 @@ describe("a release without a new version", () => {
       }
     }))
 
-  it.effect("may lose a field beside an absent one, also after further restarts", () =>
-    Effect.gen(function*() {
-      const { call, deploy } = yield* begin(release(receipt({ fee: optional(Big), tax: optional(Big) }, { fee: 49n })))
-      const narrow = release(receipt({ tax: optional(Big) }))
-      for (let i = 0; i < 2; i++) {
-        yield* deploy(narrow)
-        assert.deepStrictEqual(yield* call(narrow), { id: 7 })
-      }
-    }))
+  it.effect.each([{ fee: 49n }, { fee: undefined }])(
+    "may lose a field with $fee beside an absent one, also after further restarts",
+    (values) =>
+      Effect.gen(function*() {
+        const { call, deploy } = yield* begin(release(receipt({ fee: optional(Big), tax: optional(Big) }, values)))
+        const narrow = release(receipt({ tax: optional(Big) }))
+        for (let i = 0; i < 2; i++) {
+          yield* deploy(narrow)
+          assert.deepStrictEqual(yield* call(narrow), { id: 7 })
+        }
+      })
+  )
 
   it.effect("may lose a member of a union if the replies have only lost a field", () =>
     Effect.gen(function*() {
