@@ -15,6 +15,7 @@ import { replay } from "../../src/server/MachineHistory.ts"
 import * as Machine from "../../src/services/Machine.ts"
 import { definitionsOf } from "../../src/services/machine/typed/Definition.ts"
 import * as SessionContent from "../../src/services/snapshot-content/SessionContent.ts"
+import { whileTimePasses } from "../../src/testing/TestCluster.ts"
 import { all, assertFails, clientOf, inCluster } from "./bank.ts"
 
 const proceduresUpTo = (most: number) => {
@@ -169,3 +170,15 @@ describe("a replay", { tags: "slow" }, () => {
       assert.include(log, `the schema refuses the command of entry ${source.last}`)
     }))
 })
+
+it.effect("a replay shows the commands of a machine that the cluster has dropped since", () =>
+  inCluster({ machines: { shop: shopWith({}) } }, ({ archive, cluster, uploadBase }) =>
+    Effect.gen(function*() {
+      const shop = yield* clientOf(Shop, cluster.client)
+      yield* whileTimePasses(shop.Sell({ cents: 5 }))
+      yield* whileTimePasses(cluster.dropMachine("shop"))
+      yield* whileTimePasses(uploadBase("n1"))
+      yield* TestClock.adjust("5 seconds")
+      const steps = yield* all(replay(shopWith({}), { archive }))
+      assert.deepStrictEqual(steps.map(({ isStateVerified, state }) => [state, isStateVerified]), [[[5], false]])
+    })))

@@ -62,7 +62,8 @@ export const restored = Effect.fnUntraced(function*(options: Options, content: C
   const machine = isAlone ? Replay.guarded(service, Number.MAX_SAFE_INTEGER) : hosted
   const own = service.stateHashing as StateHashing
   const hashing: StateHashing = isAlone ? own : Object.create(own, { name: { value: name } })
-  return { machine, recorder, running: recorder.running, names, hashing, level, sessions }
+  const exists = (): boolean => names.has(name)
+  return { machine, recorder, running: recorder.running, names, exists, hashing, level, sessions }
 })
 
 /** Divides entries into blocks, and yields each check right after the entry at its index. */

@@ -29,6 +29,8 @@ export interface Copy {
   readonly running: RunningVersion
   readonly hashing: StateHashing
   readonly sessions: Sessions
+  /** Returns false before the log has created the machine, and after it has dropped it. */
+  readonly exists: () => boolean
 }
 
 export const statesOf = (hashing: StateHashing): Effect.Effect<Checksums.Checksums> =>
@@ -239,7 +241,7 @@ export class Verifier {
    * right after applying the entry at the index of `check`.
    */
   readonly verify = Effect.fnUntraced(function*(this: Verifier, check: Check) {
-    const { hashing, sessions } = this.#replayed
+    const { exists, hashing, sessions } = this.#replayed
     const { index } = check
     const verified = this.#verified
     const kept = this.#kept
@@ -247,6 +249,8 @@ export class Verifier {
     this.#budget = new LoggedStates.Budget()
     verified.upTo = index
     verified.lacksSessions = kept !== undefined && kept.sessions !== firstKeptOf(sessions)
+    // A snapshot after a drop has nothing of the machine.
+    if (!exists()) return yield* this.verifyLogged
     // Skip a machine whose checksums can differ between processes even with the same handlers, for
     // example because the order of a `HashMap` in its state is random (`UnstableKeys.ts`).
     if (hashing.replay?.()?.instability !== undefined) return yield* this.verifyLogged
