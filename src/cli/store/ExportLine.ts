@@ -15,6 +15,7 @@ import * as Schema from "effect/Schema"
 import { decodeKey } from "../../layers/kv/client/KeyRange.ts"
 import * as Arguments from "../../layers/kv/client/StoreArguments.ts"
 import type { Entry, Key } from "../../layers/kv/KeyValueClient.ts"
+import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import { describeSchemaError } from "../../server/api/SchemaProblem.ts"
 import { Base64, decodeBase64, encodeBase64, keyJson } from "../../server/api/store/KeyRanges.ts"
 import * as JsonText from "../../services/text/JsonText.ts"
@@ -75,6 +76,13 @@ export interface Item {
 
 const formAdvice = ". Each line needs one complete JSON object, as titan export and jq -c write them"
 
+/** A counter's last number depends on its key's version, which no write can set. */
+const counterProblem = (key: Key): string | undefined =>
+  typeof key === "string" && key.startsWith(prefixOf("counters"))
+    ? "the key belongs to a counter of nextId or Counter, whose copy would repeat numbers. To copy a cluster with its " +
+      "counters, use titan snapshot save and titan snapshot restore. To import only the other keys, delete this line"
+    : undefined
+
 /** Returns the key and value that a line holds, or the problem with the line. */
 export const parse = (line: string): Result.Result<Item, string> => {
   const json = JsonText.parse(line, formAdvice)
@@ -95,6 +103,6 @@ export const parse = (line: string): Result.Result<Item, string> => {
     value: text ?? decodeBase64(value),
     isLeased: lease !== undefined
   }
-  const problem = Arguments.byteKey(item.key) ?? Arguments.value(item.value)
+  const problem = Arguments.byteKey(item.key) ?? Arguments.value(item.value) ?? counterProblem(item.key)
   return problem === undefined ? Result.succeed(item) : Result.fail(problem)
 }

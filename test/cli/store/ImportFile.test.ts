@@ -48,6 +48,11 @@ describe("a file for titan import", () => {
       ["{\"key\":\"a\",\"key\":\"b\",\"text\":\"b\"}", /^line 1: "key" occurs twice/],
       ["{\"text\":\"b\"}", /^line 1: give either key or keyBase64/],
       ["{\"key\":\"a\"}", /^line 1: give either text or value/],
+      [
+        `${good}{"key":"_titan/counters/invoices/","text":"0"}`,
+        /^line 2: .* counter .* repeat numbers.* snapshot save/
+      ],
+      [`{"keyBase64":"${btoa("_titan/counters/a/")}","text":"0"}`, /^line 1: .* counter .* repeat numbers/],
       ["{\"key\":\"a\",\"value\":\"hello\"}", /^line 1: value: must be base64/],
       ["{\"key\":\"\",\"text\":\"b\"}", /^line 1: a key must not be empty/],
       [`${good}\n{"keyBase64":"YQ==","text":"b"}`, /^line 3: the key "a" is already in line 1/],

@@ -20,10 +20,6 @@ const message = "this client would repeat numbers of a counter, because the clus
 const changesCounter = (operation: Operation): boolean =>
   operation._tag === "Put" && prefix.equals(operation.key.subarray(0, prefix.length))
 
-/** A counter's transaction has an `else`, unlike that of `titan import`, which may copy its key. */
-const takesNumbers = (operation: Operation): boolean =>
-  operation._tag === "Txn" && operation.else.length > 0 && operation.then.some(changesCounter)
-
 /** Returns the reply to a command that takes numbers without a base, or else `undefined`. */
 export const refusalOf = (given: Uint8Array, timeline: Timeline | undefined): Uint8Array | undefined => {
   if (timeline === undefined || !isNew(given) || !RestoredId.hasPresentFormat(timeline.clusterId)) return undefined
@@ -34,7 +30,7 @@ export const refusalOf = (given: Uint8Array, timeline: Timeline | undefined): Ui
   }
   // A client that adds the base wraps its `Write` in `InTimeline`.
   const command = decoded(codecs.command, bytes)
-  return command?._tag === "Write" && takesNumbers(command.operation)
+  return command?._tag === "Write" && command.operation._tag === "Txn" && command.operation.then.some(changesCounter)
     ? Reply.success(codecs.result.encode(invalid(message)))
     : undefined
 }

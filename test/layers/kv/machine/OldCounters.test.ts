@@ -2,7 +2,6 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
-import * as ImportBatch from "../../../../src/cli/store/ImportBatch.ts"
 import * as Counter from "../../../../src/features/coordination/Counter.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
@@ -40,17 +39,4 @@ it.live("a client of Titan 0.7.0 gets numbers until its cluster is recovered, an
     assert.isAbove(yield* Effect.provideService(taking, KeyValueClient.KeyValueClient, store), 1e14)
     yield* store.txn(Txn.if(Txn.exists(key)).then(Txn.put("note", key)))
     yield* store.txn(Txn.if(Txn.exists(key)).then(Txn.delete(key)))
-  }).pipe(quietly))
-
-it.live("titan import writes the key of a counter into a recovered cluster", () =>
-  Effect.gen(function*() {
-    const directory = join(yield* temporaryDirectory, "n1")
-    yield* Effect.scoped(Effect.flatMap(open(directory), (store) => store.put("greeting", "hello")))
-    yield* recover(directory)
-
-    const store = yield* open(directory)
-    for (const mode of ImportBatch.modes) {
-      const items = [`_titan/counters/${mode}/`, mode].map((key, line) => ({ key, value: "0", isLeased: false, line }))
-      assert.strictEqual((yield* ImportBatch.write(store, items, mode)).written, 2)
-    }
   }).pipe(quietly))
