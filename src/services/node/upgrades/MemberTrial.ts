@@ -10,6 +10,7 @@ import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
 import { IsHeapShort, needsMemory, type Trial, type UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
 import type { CopyWork } from "../memory/CopyWork.ts"
+import type { Heap } from "../memory/Heap.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
 import type { NodeBase } from "../NodePart.ts"
 import { retryMs } from "../own-entries/OwnEntries.ts"
@@ -22,6 +23,7 @@ export interface Parts extends NodeBase {
   readonly fork: (work: Effect.Effect<void>) => Fiber.Fiber<void>
   readonly send: (to: NodeId, note: TrialNote) => void
   readonly memory: Pick<MemoryKeeper, "hasFree"> | undefined
+  readonly heap: Pick<Heap, "max"> | undefined
   readonly copyWork: CopyWork
   /** `undefined` if the storage keeps no such notes. */
   readonly record: TrialRecord | undefined
@@ -114,10 +116,11 @@ export class MemberTrial {
   /** Refuses a conversion that has ended the previous process before any other member tries it. */
   #readiness(asked: Asked): Answer | undefined {
     if (asked.readiness !== undefined) return asked.readiness === "Reading" ? undefined : asked.readiness
-    const { fork, offer, record } = this.#parts
+    const { fork, heap, offer, record } = this.#parts
     const conversion = this.#conversionOf(asked)
-    const ready: Answer = { _tag: "Ready", needsTurns: conversion !== undefined }
-    if (conversion === undefined || record === undefined) return ready
+    if (conversion === undefined) return { _tag: "Ready" }
+    const ready: Answer = { _tag: "Ready", heapBytes: Math.min(heap?.max.heap ?? Infinity, Number.MAX_SAFE_INTEGER) }
+    if (record === undefined) return ready
     asked.readiness = "Reading"
     fork(Effect.map(record.hasEndedProcess(conversion), (has) => {
       asked.readiness = has ? endedProcess : ready

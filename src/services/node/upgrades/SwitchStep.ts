@@ -2,8 +2,8 @@
  * Decides when a leader switches a machine to its next version.
  *
  * ```
- * Idle → Preparing → Draining → Trying → Switching
- *            └──────────┴─────────┴────→ Failed → Preparing
+ * Idle → Preparing → [Rehearsing → Preparing] → Draining → Trying → Switching
+ *            └───────────┴─────────────┴───────────┴─────────┴────→ Failed → Preparing
  * ```
  *
  * A switch is a log entry at which every server converts the machine's state to the new version.
@@ -12,25 +12,27 @@
  * first tries the conversion on the same state, which is called a *trial*. The machine's commands
  * wait from the trial until the entry is applied.
  *
- * A program's function `state` can exhaust the heap, which ends the process. So if a member has
- * such a function, the members take turns, and the first failure ends the trial.
+ * A program's function `state` can exhaust the heap, which ends the process. So the follower with
+ * the smallest heap runs it alone first, while commands go on. That is called a *rehearsal*.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 
 export type Answer =
-  | { readonly _tag: "Ready"; readonly needsTurns?: boolean }
+  /** A member states the limit of its heap only if its conversion has a function `state`. */
+  | { readonly _tag: "Ready"; readonly heapBytes?: number }
   | { readonly _tag: "Converted"; readonly hash: string }
   | { readonly _tag: "Failed"; readonly problem: string }
 
 export interface Trial {
   /**
    * - `Preparing`: members catch up, and lengthen their timeouts, because a conversion may block.
+   * - `Rehearsing`: the follower `rehearser` converts the state that it has.
    * - `Draining`: new commands wait, and the accepted ones go into the log.
    * - `Trying`: members convert the state at `index`.
    * - `Switching`: all have succeeded, so the leader appends the entry.
    */
-  readonly _tag: "Preparing" | "Draining" | "Trying" | "Switching"
+  readonly _tag: "Preparing" | "Rehearsing" | "Draining" | "Trying" | "Switching"
   /**
    * The start of this trial. It also serves as an id, which distinguishes this trial's answers from
    * those of earlier trials in the same term.
@@ -40,9 +42,8 @@ export interface Trial {
   readonly members: ReadonlyArray<NodeId>
   readonly index: LogIndex
   readonly answers: ReadonlyMap<NodeId, Answer>
-  readonly hasTurns: boolean
-  /** The member that converts now, if they take turns. Each turn may last `patienceMs`. */
-  readonly turn?: { readonly id: NodeId; readonly beganMs: number }
+  /** Set from the start of the rehearsal on. */
+  readonly rehearser?: NodeId | undefined
 }
 
 interface Failed {
@@ -67,7 +68,7 @@ export interface Facts {
    * `holdUpgrades`.
    */
   readonly isPossible: boolean
-  /** The members in the order of their turns. */
+  readonly leader: NodeId
   readonly members: ReadonlyArray<NodeId>
   /** The members that are not connected, or lack the next version. */
   readonly lacking: ReadonlyArray<NodeId>
@@ -97,17 +98,17 @@ const laggingRetryMs = 20_000
 
 export const isTrial = (phase: Phase): phase is Trial => "members" in phase
 
-export const holdsCommands = (phase: Phase): boolean => isTrial(phase) && phase._tag !== "Preparing"
+export const holdsCommands = ({ _tag }: Phase): boolean =>
+  _tag === "Draining" || _tag === "Trying" || _tag === "Switching"
+
+export const isConverting = ({ _tag }: Phase): boolean => _tag === "Rehearsing" || _tag === "Trying"
 
 /** Returns true after a failed trial that says nothing about the result of the next one. */
 export const retriesSoon = (phase: Phase, nowMs: number): boolean =>
   phase._tag === "Failed" && (phase.isOverdue === true || phase.retryAtMs <= nowMs)
 
-const unanswered = ({ answers, members }: Trial): ReadonlyArray<NodeId> => members.filter((id) => !answers.has(id))
-
-/** Returns the members from which the leader expects an answer now. */
-export const awaited = (trial: Trial): ReadonlyArray<NodeId> =>
-  trial._tag === "Trying" && trial.hasTurns ? unanswered(trial).slice(0, 1) : unanswered(trial)
+export const unanswered = ({ _tag, answers, members, rehearser }: Trial): ReadonlyArray<NodeId> =>
+  members.filter((id) => !answers.has(id) && (_tag !== "Rehearsing" || id === rehearser))
 
 const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Trial => ({
   _tag: "Preparing",
@@ -115,23 +116,20 @@ const begin = ({ bytes, lastIndex, members, nowMs }: Facts, leastMs: number): Tr
   patienceMs: Math.min(patienceMsMax, Math.max(leastMs, patienceMsMin + Math.round(bytes / bytesPerMs))),
   members,
   index: lastIndex,
-  answers: new Map(),
-  hasTurns: false
+  answers: new Map()
 })
 
-const timedFromMs = ({ beganMs, turn }: Trial): number => turn?.beganMs ?? beganMs
-
 const overdue = (trial: Trial, nowMs: number): Failed => {
-  const late = awaited(trial).join(" ") || "the leader"
+  const late = unanswered(trial).join(" ") || "the leader"
   const { patienceMs } = trial
   const within = `within ${Math.round(patienceMs / 1000)} s`
-  if (trial._tag !== "Trying") {
+  if (!isConverting(trial)) {
     const problem = `${late} did not catch up ${within}`
     return { _tag: "Failed", problem, retryAtMs: nowMs + laggingRetryMs, patienceMs, isOverdue: true }
   }
   // This exceeds the limit if the conversion has blocked the leader. Doubling only the limit would
   // then stop the servers for further attempts that are certain to fail.
-  const tookMs = Math.round(nowMs - timedFromMs(trial))
+  const tookMs = Math.round(nowMs - trial.beganMs)
   const unfinished = `${late} did not finish the conversion ${within}`
   if (tookMs >= patienceMsMax) {
     const problem = `${unfinished}. Deploy a faster conversion, or restart a server to try this one again`
@@ -152,52 +150,64 @@ const problemIn = ({ answers }: Trial): string | undefined => {
     : undefined
 }
 
+/** Returns the follower with the smallest heap among those that have a function `state`. */
+const rehearserOf = ({ answers }: Trial, leader: NodeId): NodeId | undefined =>
+  [...answers]
+    .flatMap(([id, answer]) =>
+      id !== leader && answer._tag === "Ready" && answer.heapBytes !== undefined
+        ? [[id, answer.heapBytes] as const]
+        : []
+    )
+    .toSorted(([, a], [, b]) => a - b)[0]?.[0]
+
+/** Returns the phase after all answers that `trial` has waited for. */
+const answered = (trial: Trial, facts: Facts): Phase => {
+  const { patienceMs, rehearser } = trial
+  const problem = problemIn(trial)
+  if (problem !== undefined) return { _tag: "Failed", problem, retryAtMs: facts.nowMs + retryMs, patienceMs }
+  if (trial._tag === "Trying") return { ...trial, _tag: "Switching" }
+  // A new trial has a time limit of its own, and makes the follower discard the rehearsal's result.
+  if (trial._tag === "Rehearsing") return { ...begin(facts, patienceMs), rehearser }
+  const chosen = rehearser === undefined ? rehearserOf(trial, facts.leader) : undefined
+  return chosen === undefined
+    ? { ...trial, _tag: "Draining" }
+    : { ...trial, _tag: "Rehearsing", rehearser: chosen, answers: new Map() }
+}
+
 /**
- * Returns the phase while no switch is possible. A member that was lost in its turn may be asked
- * again, because it knows after its restart whether the conversion has ended it (`TrialRecord.ts`).
+ * Returns the phase while no switch is possible. A follower that was lost in its rehearsal may be
+ * asked again, because it knows after its restart whether that has ended it (`TrialRecord.ts`).
  */
 const suspended = (phase: Phase, { lacking, nowMs }: Facts): Phase => {
   if (phase._tag === "Failed") return { ...phase, retryAtMs: nowMs }
-  if (phase._tag !== "Trying" || phase.turn === undefined || !lacking.includes(phase.turn.id)) return idle
-  const problem = `${phase.turn.id} was lost while it tried the conversion, which may have exhausted its heap`
+  if (phase._tag !== "Rehearsing" || !lacking.some((id) => id === phase.rehearser)) return idle
+  const problem = `${phase.rehearser} was lost while it tried the conversion, which may have exhausted its heap`
   return { _tag: "Failed", problem, retryAtMs: nowMs, patienceMs: phase.patienceMs }
 }
 
-/** Returns the phase after a turn of the leader's loop. */
+/** Returns the phase after a turn of the leader. */
 export const onTurn = (phase: Phase, facts: Facts): Phase => {
   const { isPossible, members, nowMs } = facts
   if (!isPossible) return suspended(phase, facts)
   if (phase._tag === "Idle") return begin(facts, 0)
   if (phase._tag === "Failed") return nowMs < phase.retryAtMs ? phase : begin(facts, phase.patienceMs)
   if (members.length !== phase.members.length || !members.every((id) => phase.members.includes(id))) return idle
-  const [next] = unanswered(phase)
-  // If the members convert at the same time, wait for all answers, even if one has failed already.
-  // The others may still be blocked by the conversion, and need the longer timeouts.
-  const problem = next === undefined || phase.hasTurns ? problemIn(phase) : undefined
-  if (problem !== undefined) {
-    return { _tag: "Failed", problem, retryAtMs: nowMs + retryMs, patienceMs: phase.patienceMs }
-  }
-  if (next === undefined && phase._tag === "Preparing") return { ...phase, _tag: "Draining" }
-  if (next === undefined && phase._tag === "Trying") return { ...phase, _tag: "Switching" }
-  if (next !== undefined && phase._tag === "Trying" && phase.hasTurns && next !== phase.turn?.id) {
-    return { ...phase, turn: { id: next, beganMs: nowMs } }
-  }
-  return phase._tag === "Switching" || nowMs < timedFromMs(phase) + phase.patienceMs ? phase : overdue(phase, nowMs)
+  // Wait for all answers, even if one member has failed already. The others may still be blocked by
+  // the conversion, and need the longer timeouts.
+  const isAsking = phase._tag === "Preparing" || isConverting(phase)
+  if (isAsking && unanswered(phase).length === 0) return answered(phase, facts)
+  return phase._tag === "Switching" || nowMs < phase.beganMs + phase.patienceMs ? phase : overdue(phase, nowMs)
 }
 
 /** Called when the log has all accepted commands, and ends at `index`. */
 export const onDrained = (phase: Phase, index: LogIndex): Phase =>
   phase._tag === "Draining" ? { ...phase, _tag: "Trying", index, answers: new Map() } : phase
 
-const fits = (answer: Answer, { _tag }: Trial): boolean =>
-  _tag === "Preparing" ? answer._tag !== "Converted" : _tag === "Trying" && answer._tag !== "Ready"
+const fits = ({ _tag }: Answer, trial: Trial): boolean =>
+  trial._tag === "Preparing" ? _tag !== "Converted" : isConverting(trial) && _tag !== "Ready"
 
 /** Counts an answer to the trial that began at `beganMs`. Answers may be late or repeated. */
 export const onAnswer = (phase: Phase, from: NodeId, beganMs: number, answer: Answer): Phase =>
   isTrial(phase) && phase.beganMs === beganMs && phase.members.includes(from) && fits(answer, phase)
-    ? {
-      ...phase,
-      answers: new Map(phase.answers).set(from, answer),
-      hasTurns: phase.hasTurns || (answer._tag === "Ready" && answer.needsTurns === true)
-    }
+    ? { ...phase, answers: new Map(phase.answers).set(from, answer) }
     : phase

@@ -21,7 +21,7 @@ export type Question = typeof Question.Type
 const Answered = Schema.TaggedStruct("Answered", {
   ...trial,
   answer: Schema.TaggedUnion({
-    Ready: { needsTurns: Schema.optionalKey(Schema.Boolean) },
+    Ready: { heapBytes: Schema.optionalKey(Schema.Finite) },
     Converted: { hash: Schema.String },
     Failed: { problem: Schema.String }
   })

@@ -209,31 +209,23 @@ export class UpgradeCoordinator implements Source {
       nowMs,
       isPossible: !needsNoTrial && this.#canRun(state, round.version + 1)
         && this.#obstacle(state, round.version + 1) === undefined,
-      // The leader's turn is the last, so that a faulty conversion doesn't cause an election.
-      members: members(state.configuration.latest).toSorted((a, b) => Number(a === state.id) - Number(b === state.id)),
-      lacking: before._tag === "Trying" ? this.#lacking(state, round.version + 1) : [],
+      leader: state.id,
+      members: members(state.configuration.latest),
+      lacking: before._tag === "Rehearsing" ? this.#lacking(state, round.version + 1) : [],
       lastIndex: state.log.lastIndex,
       bytes: state.snapshot.sizeBytes + state.unsnapshottedBytes
     })
     round.phase = phase
     if (SwitchStep.isTrial(phase)) {
-      const isSame = phase._tag === before._tag && phase.turn === before.turn
-      if (isSame && nowMs < (round.askedMs ?? 0) + retryMs) return
+      if (phase._tag === before._tag && nowMs < (round.askedMs ?? 0) + retryMs) return
       round.askedMs = nowMs
-      this.#askAll(phase)
+      this.#ask(phase, SwitchStep.isConverting(phase) ? "Try" : "Prepare", SwitchStep.unanswered(phase))
     } else if (SwitchStep.isTrial(before)) {
       this.#ask(before, "End", before.members)
       if (phase._tag !== "Failed") return
       const line = Effect.logWarning("the state machine cannot switch to its next version, so the old one goes on")
       this.#log(line, { node: state.id, version: round.version + 1, problem: phase.problem })
     }
-  }
-
-  #askAll(trial: SwitchStep.Trial): void {
-    const awaited = SwitchStep.awaited(trial)
-    // The members that wait for another's turn must renew their longer timeouts.
-    if (trial.turn !== undefined) this.#ask(trial, "Prepare", trial.members.filter((id) => !awaited.includes(id)))
-    this.#ask(trial, trial._tag === "Trying" ? "Try" : "Prepare", awaited)
   }
 
   #ask({ beganMs, index, patienceMs }: SwitchStep.Trial, step: Question["step"], ids: ReadonlyArray<NodeId>): void {

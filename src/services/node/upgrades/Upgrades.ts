@@ -10,7 +10,6 @@ import { commandsOf } from "../../machine/interface/Packs.ts"
 import { type Versioned, versionedIn } from "../../machine/interface/UpgradeTargets.ts"
 import type { VersionStatus } from "../../status/VersionStatus.ts"
 import type { Topics } from "../cluster/PeerNotes.ts"
-import type { Heap } from "../memory/Heap.ts"
 import type { NodePart } from "../NodePart.ts"
 import type { Source } from "../own-entries/OwnEntries.ts"
 import type { InnerRequests } from "../requests/NodeRequests.ts"
@@ -20,7 +19,6 @@ import { TrialRecord } from "./TrialRecord.ts"
 import { type Parts as SwitchParts, UpgradeCoordinator } from "./UpgradeCoordinator.ts"
 
 interface Parts extends Omit<SwitchParts, "record" | "send"> {
-  readonly heap: Pick<Heap, "max"> | undefined
   /** The version of each machine in the snapshot that the node has started with. */
   readonly stored: ReadonlyMap<string, number>
 }

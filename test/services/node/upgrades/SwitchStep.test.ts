@@ -6,6 +6,7 @@ const { idle, onAnswer, onDrained, onTurn, retryMs } = SwitchStep
 const facts: SwitchStep.Facts = {
   nowMs: 0,
   isPossible: true,
+  leader: "n1",
   members: ["n1", "n2"],
   lacking: [],
   lastIndex: 5,
@@ -31,24 +32,43 @@ it("releases the commands if a member is lost or added", () => {
 })
 
 describe("with a function state", () => {
-  const inTurns = onTurn(onDrained(answered(onTurn(idle, facts), { _tag: "Ready", needsTurns: true }), 7), facts)
-  const awaitedIn = (phase: SwitchStep.Phase) => SwitchStep.isTrial(phase) ? SwitchStep.awaited(phase) : []
+  const three = { ...facts, members: ["n1", "n2", "n3"] }
+  const heaps = { n1: 100, n2: 300, n3: 200 }
+  const prepared = (phase: SwitchStep.Phase, nowMs: number): SwitchStep.Phase =>
+    onTurn(
+      Object.entries(heaps).reduce(
+        (next, [id, heapBytes]) => onAnswer(next, id, nowMs, { _tag: "Ready", heapBytes }),
+        phase
+      ),
+      { ...three, nowMs }
+    )
+  const rehearsing = prepared(onTurn(idle, three), 0)
+  const awaitedIn = (phase: SwitchStep.Phase) => SwitchStep.isTrial(phase) ? SwitchStep.unanswered(phase) : []
 
-  it("gives the members a turn each, with a time limit of its own", () => {
-    const second = onTurn(onAnswer(inTurns, "n1", 0, converted), { ...facts, nowMs: 9000 })
-    assert.deepStrictEqual([inTurns, second].map(awaitedIn), [["n1"], ["n2"]])
-    assert.strictEqual(onTurn(second, { ...facts, nowMs: 18_999 }), second)
-    assert.deepInclude(onTurn(second, { ...facts, nowMs: 19_000 }), { _tag: "Failed", patienceMs: 20_000 })
-    assert.strictEqual(onTurn(onAnswer(second, "n2", 0, converted), facts)._tag, "Switching")
+  it("lets the follower with the smallest heap convert alone first, while commands go on", () => {
+    assert.deepStrictEqual([rehearsing._tag, awaitedIn(rehearsing)], ["Rehearsing", ["n3"]])
+    assert.isFalse(SwitchStep.holdsCommands(rehearsing))
   })
 
-  it("asks no further member after one has failed or is lost", () => {
-    assert.strictEqual(
-      onTurn(onAnswer(inTurns, "n1", 0, { _tag: "Failed", problem: "it threw" }), facts)._tag,
-      "Failed"
-    )
-    assert.strictEqual(onTurn(inTurns, { ...facts, isPossible: false, lacking: ["n1"] })._tag, "Failed")
-    assert.strictEqual(onTurn(inTurns, { ...facts, isPossible: false, lacking: ["n2"] }), idle)
+  it("then has all members convert at once, in a trial with a time limit of its own", () => {
+    const again = onTurn(onAnswer(rehearsing, "n3", 0, converted), { ...three, nowMs: 9000 })
+    const all = onAnswer(onDrained(prepared(again, 9000), 7), "n3", 0, converted)
+    assert.deepStrictEqual([all._tag, awaitedIn(all)], ["Trying", three.members])
+    assert.strictEqual(onTurn(all, { ...three, nowMs: 18_999 }), all)
+  })
+
+  it("asks no further member if that follower fails, is lost or needs longer", () => {
+    const failed = onTurn(onAnswer(rehearsing, "n3", 0, { _tag: "Failed", problem: "it threw" }), three)
+    assert.deepInclude(failed, { _tag: "Failed", problem: "on n3, it threw" })
+    assert.strictEqual(onTurn(rehearsing, { ...three, isPossible: false, lacking: ["n3"] })._tag, "Failed")
+    assert.strictEqual(onTurn(rehearsing, { ...three, isPossible: false, lacking: ["n2"] }), idle)
+    assert.deepInclude(onTurn(rehearsing, { ...three, nowMs: 10_000 }), { _tag: "Failed", patienceMs: 20_000 })
+  })
+
+  it("has no rehearsal on a single server", () => {
+    const alone = { ...facts, members: ["n1"] }
+    const ready = onAnswer(onTurn(idle, alone), "n1", 0, { _tag: "Ready", heapBytes: 100 })
+    assert.strictEqual(onTurn(ready, alone)._tag, "Draining")
   })
 
   it("holds no command if a member refuses to prepare", () => {
