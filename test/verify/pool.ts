@@ -63,8 +63,12 @@ export const run = (checks: ReadonlyArray<Check>, onResult: OnResult): Effect.Ef
     checks.filter((check) => check._tag === "Script").filter((check) => check.hasServers === hasServers)
       .map((check, place) => runScript(check, place, onResult))
   const canaries = canaryJobs(checks.filter((check) => check._tag === "Canary"), onResult)
+  const tests = checks.filter((check) => check._tag === "Tests")
+  // Servers with a nearly full heap keep all cores busy with collections, so each file runs alone.
+  const alone = tests.filter(({ part }) => part === "memory")
+  const groups = [tests.filter((check) => !alone.includes(check)), ...alone.map((check) => [check])]
   const foreground = Effect.andThen(
-    runTests(checks.filter((check) => check._tag === "Tests"), onResult),
+    Effect.forEach(groups, (group) => runTests(group, onResult)),
     Effect.all([...scripts(true), ...canaries], { concurrency })
   )
   return Effect.all([foreground, Effect.all(scripts(false), { concurrency })], { concurrency: 2, discard: true })
