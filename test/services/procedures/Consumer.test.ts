@@ -160,31 +160,37 @@ describe.each([true, false])("a consumer of a machine that runs alone: %s", (alo
     Emit: (state, { events }) => Result.succeed({ state, events: events.map((text) => ({ text })) })
   })
 
-  it.effect("gets its backlog in the form of the next version, whose switch drops none of it", () =>
-    Effect.gen(function*() {
-      const cluster = yield* TestCluster.TestCluster
-      const till = yield* Till.client
-      const deploy = Effect.fnUntraced(function*(event: (text: string) => typeof Event.Type) {
-        for (const id of cluster.ids) {
-          yield* cluster.restartWith(id, programOf(Machine.upgrade(TillLive, SecondLive, { event })))
-        }
-        yield* TestClock.adjust("61 seconds")
-      })
-      yield* Effect.scoped(consume())
-      yield* till.Emit({ events: ["a"] })
-      const mail = receiver<typeof Event.Type>()
-      yield* Layer.build(
-        Layer.provide(Second.layerConsumer("mail", { start: "now" }, mail.send), Second.layerClient({ alone }))
-      )
-      yield* deploy(Machine.dropEvents)
-      const { machineVersions, ownMachines } = yield* cluster.node(yield* cluster.awaitLeader).status
-      assert.match(machineVersions?.[0]?.failure ?? "", /a consumer has not handled/)
-      assert.match(ownMachines?.[0]?.waitingConsumers?.[0]?.reason ?? "", /version 2 would drop its backlog/)
-      yield* deploy((text) => ({ text }))
-      yield* till.Emit({ events: ["b"] })
-      yield* TestClock.adjust("1 second")
-      assert.deepStrictEqual(mail.got, [{ text: "a" }, { text: "b" }])
-    }).pipe(Effect.scoped, inCluster()))
+  it.effect.each([
+    { kind: "without", conversions: {} },
+    { kind: "with", conversions: { state: <S>(old: S): S => old } }
+  ])(
+    "gets its backlog in the form of the next version, whose switch $kind a function state drops none of it",
+    ({ conversions }) =>
+      Effect.gen(function*() {
+        const cluster = yield* TestCluster.TestCluster
+        const till = yield* Till.client
+        const deploy = Effect.fnUntraced(function*(event: (text: string) => typeof Event.Type) {
+          for (const id of cluster.ids) {
+            yield* cluster.restartWith(id, programOf(Machine.upgrade(TillLive, SecondLive, { ...conversions, event })))
+          }
+          yield* TestClock.adjust("61 seconds")
+        })
+        yield* Effect.scoped(consume())
+        yield* till.Emit({ events: ["a"] })
+        const mail = receiver<typeof Event.Type>()
+        yield* Layer.build(
+          Layer.provide(Second.layerConsumer("mail", { start: "now" }, mail.send), Second.layerClient({ alone }))
+        )
+        yield* deploy(Machine.dropEvents)
+        const { machineVersions, ownMachines } = yield* cluster.node(yield* cluster.awaitLeader).status
+        assert.match(machineVersions?.[0]?.failure ?? "", /a consumer has not handled/)
+        assert.match(ownMachines?.[0]?.waitingConsumers?.[0]?.reason ?? "", /version 2 would drop its backlog/)
+        yield* deploy((text) => ({ text }))
+        yield* till.Emit({ events: ["b"] })
+        yield* TestClock.adjust("1 second")
+        assert.deepStrictEqual(mail.got, [{ text: "a" }, { text: "b" }])
+      }).pipe(Effect.scoped, inCluster())
+  )
 
   it.effect("keeps a program from starting that can't read its backlog", () =>
     Effect.gen(function*() {

@@ -26,6 +26,14 @@ export const IsHeapShort: Context.Reference<() => boolean> = Context.Reference<(
   defaultValue: () => () => false
 })
 
+/**
+ * Tells a trial that it runs on one follower alone, while commands go on. It then leaves the check
+ * of events to the trial on all members, because each must learn that a consumer blocks the switch.
+ */
+export const IsRehearsal: Context.Reference<boolean> = Context.Reference<boolean>("titan/IsRehearsal", {
+  defaultValue: () => false
+})
+
 export interface UpgradeHooks {
   /** The program has all versions from `oldest` to `newest`. */
   readonly oldest: number

@@ -8,7 +8,13 @@ import type * as Fiber from "effect/Fiber"
 import { ticked } from "../../../domain/Event.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { NodeState } from "../../../domain/NodeState.ts"
-import { IsHeapShort, needsMemory, type Trial, type UpgradeHooks } from "../../machine/interface/UpgradeHooks.ts"
+import {
+  IsHeapShort,
+  IsRehearsal,
+  needsMemory,
+  type Trial,
+  type UpgradeHooks
+} from "../../machine/interface/UpgradeHooks.ts"
 import type { CopyWork } from "../memory/CopyWork.ts"
 import type { Heap } from "../memory/Heap.ts"
 import type { MemoryKeeper } from "../memory/MemoryKeeper.ts"
@@ -100,8 +106,8 @@ export class MemberTrial {
       return this.#end()
     }
     if (!asked.isAnswerDue || state.lastApplied < index) return
-    if (step === "Try") asked.work ??= this.#parts.fork(this.#convert(asked))
-    const answer: Answer | undefined = step === "Try" ? asked.result : this.#readiness(asked)
+    if (step !== "Prepare") asked.work ??= this.#parts.fork(this.#convert(asked))
+    const answer: Answer | undefined = step === "Prepare" ? this.#readiness(asked) : asked.result
     if (answer === undefined) return
     asked.isAnswerDue = false
     this.#parts.send(asked.leader, { _tag: "Answered", machine, term, beganMs, answer })
@@ -154,7 +160,7 @@ export class MemberTrial {
 
   #convert(asked: Asked): Effect.Effect<void> {
     const conversion = this.#conversionOf(asked)
-    const trial = this.#tryWhenRestored()
+    const trial = Effect.provideService(this.#tryWhenRestored(), IsRehearsal, asked.question.step === "Rehearse")
     const noted = conversion === undefined ? trial : this.#parts.record?.during(conversion, trial) ?? trial
     // Delay the conversion, which blocks the process, so that a leader first sends its requests to
     // the other members.

@@ -69,6 +69,7 @@ export interface Facts {
    */
   readonly isPossible: boolean
   readonly leader: NodeId
+  readonly voters: ReadonlyArray<NodeId>
   readonly members: ReadonlyArray<NodeId>
   /** The members that are not connected, or lack the next version. */
   readonly lacking: ReadonlyArray<NodeId>
@@ -101,7 +102,7 @@ export const isTrial = (phase: Phase): phase is Trial => "members" in phase
 export const holdsCommands = ({ _tag }: Phase): boolean =>
   _tag === "Draining" || _tag === "Trying" || _tag === "Switching"
 
-export const isConverting = ({ _tag }: Phase): boolean => _tag === "Rehearsing" || _tag === "Trying"
+const isConverting = ({ _tag }: Phase): boolean => _tag === "Rehearsing" || _tag === "Trying"
 
 /** Returns true after a failed trial that says nothing about the result of the next one. */
 export const retriesSoon = (phase: Phase, nowMs: number): boolean =>
@@ -150,11 +151,16 @@ const problemIn = ({ answers }: Trial): string | undefined => {
     : undefined
 }
 
-/** Returns the follower with the smallest heap among those that have a function `state`. */
-const rehearserOf = ({ answers }: Trial, leader: NodeId): NodeId | undefined =>
+/**
+ * Returns the follower with the smallest heap among those that have a function `state`. One of two
+ * voters never rehearses. Commands would wait for it, and if it blocked beyond the time limit, the
+ * leader would step down, so that the limit would never grow.
+ */
+const rehearserOf = ({ answers }: Trial, { leader, voters }: Facts): NodeId | undefined =>
   [...answers]
     .flatMap(([id, answer]) =>
-      id !== leader && answer._tag === "Ready" && answer.heapBytes !== undefined
+      id !== leader && (voters.length > 2 || !voters.includes(id))
+        && answer._tag === "Ready" && answer.heapBytes !== undefined
         ? [[id, answer.heapBytes] as const]
         : []
     )
@@ -168,7 +174,7 @@ const answered = (trial: Trial, facts: Facts): Phase => {
   if (trial._tag === "Trying") return { ...trial, _tag: "Switching" }
   // A new trial has a time limit of its own, and makes the follower discard the rehearsal's result.
   if (trial._tag === "Rehearsing") return { ...begin(facts, patienceMs), rehearser }
-  const chosen = rehearser === undefined ? rehearserOf(trial, facts.leader) : undefined
+  const chosen = rehearser === undefined ? rehearserOf(trial, facts) : undefined
   return chosen === undefined
     ? { ...trial, _tag: "Draining" }
     : { ...trial, _tag: "Rehearsing", rehearser: chosen, answers: new Map() }

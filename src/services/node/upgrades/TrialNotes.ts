@@ -9,7 +9,8 @@ const trial = { machine: Schema.String, term: Schema.Int, beganMs: Schema.Finite
 
 const Question = Schema.TaggedStruct("Question", {
   ...trial,
-  step: Schema.Literals(["Prepare", "Try", "End"]),
+  /** Only a member that has answered with `heapBytes` gets "Rehearse". */
+  step: Schema.Literals(["Prepare", "Rehearse", "Try", "End"]),
   /** The version to which the machine switches. */
   version: Schema.Int,
   /** A member answers once it has applied this entry. */

@@ -210,6 +210,7 @@ export class UpgradeCoordinator implements Source {
       isPossible: !needsNoTrial && this.#canRun(state, round.version + 1)
         && this.#obstacle(state, round.version + 1) === undefined,
       leader: state.id,
+      voters: state.configuration.latest.voters,
       members: members(state.configuration.latest),
       lacking: before._tag === "Rehearsing" ? this.#lacking(state, round.version + 1) : [],
       lastIndex: state.log.lastIndex,
@@ -219,7 +220,8 @@ export class UpgradeCoordinator implements Source {
     if (SwitchStep.isTrial(phase)) {
       if (phase._tag === before._tag && nowMs < (round.askedMs ?? 0) + retryMs) return
       round.askedMs = nowMs
-      this.#ask(phase, SwitchStep.isConverting(phase) ? "Try" : "Prepare", SwitchStep.unanswered(phase))
+      const step = phase._tag === "Rehearsing" ? "Rehearse" : phase._tag === "Trying" ? "Try" : "Prepare"
+      this.#ask(phase, step, SwitchStep.unanswered(phase))
     } else if (SwitchStep.isTrial(before)) {
       this.#ask(before, "End", before.members)
       if (phase._tag !== "Failed") return

@@ -7,6 +7,7 @@ const facts: SwitchStep.Facts = {
   nowMs: 0,
   isPossible: true,
   leader: "n1",
+  voters: ["n1", "n2"],
   members: ["n1", "n2"],
   lacking: [],
   lastIndex: 5,
@@ -32,7 +33,7 @@ it("releases the commands if a member is lost or added", () => {
 })
 
 describe("with a function state", () => {
-  const three = { ...facts, members: ["n1", "n2", "n3"] }
+  const three = { ...facts, voters: ["n1", "n2", "n3"], members: ["n1", "n2", "n3"] }
   const heaps = { n1: 100, n2: 300, n3: 200 }
   const prepared = (phase: SwitchStep.Phase, nowMs: number): SwitchStep.Phase =>
     onTurn(
@@ -63,6 +64,19 @@ describe("with a function state", () => {
     assert.strictEqual(onTurn(rehearsing, { ...three, isPossible: false, lacking: ["n3"] })._tag, "Failed")
     assert.strictEqual(onTurn(rehearsing, { ...three, isPossible: false, lacking: ["n2"] }), idle)
     assert.deepInclude(onTurn(rehearsing, { ...three, nowMs: 10_000 }), { _tag: "Failed", patienceMs: 20_000 })
+  })
+
+  it("doesn't let one of two voters rehearse, because the leader would lose its quorum", () => {
+    const after = (given: SwitchStep.Facts): SwitchStep.Phase =>
+      onTurn(
+        given.members.reduce(
+          (next, id) => onAnswer(next, id, 0, { _tag: "Ready", heapBytes: 100 }),
+          onTurn(idle, given)
+        ),
+        given
+      )
+    assert.strictEqual(after(facts)._tag, "Draining")
+    assert.deepStrictEqual(awaitedIn(after({ ...three, voters: facts.voters })), ["n3"])
   })
 
   it("has no rehearsal on a single server", () => {
