@@ -38,7 +38,7 @@ const start = Effect.gen(function*() {
 })
 
 describeWith(["the git history"], `a rolling upgrade from ${latest.name}`, () => {
-  it.live("can be undone, fails no request, loses no write, and leaves equal servers", () =>
+  it.live("can be undone halfway, after both versions have sent snapshots to each other", () =>
     Effect.gen(function*() {
       const { assertLevelKept, cluster, underLoad } = yield* start
       const startBehind = (i: number, version: Version) =>
@@ -60,7 +60,11 @@ describeWith(["the git history"], `a rolling upgrade from ${latest.name}`, () =>
       yield* assertLevelKept
 
       yield* underLoad("back", [cluster.restart(0, latest, "SIGKILL"), cluster.restart(1, latest)])
+    }).pipe(Effect.scoped), { tags: "long/upgrades", timeout: 300_000 })
 
+  it.live("fails no request, loses no write, and leaves equal servers", () =>
+    Effect.gen(function*() {
+      const { cluster, underLoad } = yield* start
       yield* underLoad("upgraded", [
         cluster.lead(2),
         ...all.map((i) => cluster.restart(i, current)),

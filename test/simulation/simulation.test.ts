@@ -25,13 +25,10 @@ const assertHeld = (hunted: Simulation.Hunted) => {
 }
 
 describe("simulated clusters under faults", () => {
-  it("the kept seeds break no property", { timeout: 120_000 }, () => {
-    const hunted = Simulation.hunt(workload, {
-      seeds: keptSeeds.map(({ seed }) => seed),
-      overrides: Maintenance.sometimes()
-    })
+  it.for(keptSeeds)("the kept seed $seed breaks no property", { timeout: 120_000 }, ({ seed }) => {
+    const hunted = Simulation.hunt(workload, { seeds: [seed], overrides: Maintenance.sometimes() })
     assertHeld(hunted)
-    assert.strictEqual(hunted.runs, keptSeeds.length)
+    assert.strictEqual(hunted.runs, 1)
   })
 
   for (const [tags, first, length] of [["slow", 1, 1], ["long/seeds", 2, 8]] as const) {
