@@ -3,8 +3,8 @@
  * function that exhausts the heap without a pause can't be stopped, so the server notes each trial
  * on its disk first. A note that a later process finds belongs to a trial that never ended.
  *
- * That process refuses the conversion, and clears the note. So the next deployment tries again,
- * even if it has only corrected a function that the conversion calls.
+ * The restarted server refuses that conversion, and clears the note. So the next deployment tries
+ * again, even if it has only corrected a function that the conversion calls.
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
